@@ -10,7 +10,7 @@ import { type Measured, TIE_RULE, verdictOf } from "./verdict.ts";
 /** A title, the load and the figure in the full table, and the Kafka to compare with. */
 const BESIDE_KAFKA: readonly (readonly [string, string, string, KafkaName])[] = [
   ["Kafka client writes 1 KB", "write 1 KB", FIGURES.rate, "kafka"],
-  ["the same", "write 1 KB", FIGURES.rate, "kafka-fsync"],
+  ["Kafka client writes 1 KB", "write 1 KB", FIGURES.rate, "kafka-fsync"],
 ];
 
 /** A title, the section of the comparison, and the other system. */
@@ -48,7 +48,7 @@ const peerCells = (peers: Peers): string[][] =>
 
 function taskCells({ rows }: Tasks<"bullmq">): string[] {
   const [concurrency, ours, theirs] = rows[0] ?? [];
-  const title = `one worker, ${concurrency} at a time (only Ayder leases ahead)`;
+  const title = `one worker, ${concurrency} at a time (only Ayder prefetches tasks)`;
   return cells(title, "tasks/s", { value: Number(ours) }, "BullMQ", { value: Number(theirs) });
 }
 

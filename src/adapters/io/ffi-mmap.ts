@@ -31,7 +31,7 @@ export class Mapper {
   /** One byte for each page, as `mincore` fills it. */
   readonly #pages = new Uint8Array(new ArrayBuffer(4096));
 
-  /** False in a sandbox such as gVisor, which calls every page resident. */
+  /** False in a sandbox such as gVisor, which reports every page as resident. */
   knowsResidence(): boolean {
     const bytes = this.#pageBytes;
     const untouched = Number(this.#libc.mmap(null, bytes, PROT_READ, MAP_PRIVATE_ANONYMOUS, -1, 0));

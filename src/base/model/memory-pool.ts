@@ -5,8 +5,9 @@
 // measured to take beyond the counted bytes. At each tick, `check` takes these steps:
 //
 // 1. It adds up the bytes that the owners count, which gives the free bytes of the pool.
-// 2. It grants each table what it has plus the free bytes. Caches and keys get somewhat less, so
-//    that other tables can still grow, and tracked jobs get somewhat more (`#headroomOf`).
+// 2. It grants each table what it has plus the free bytes. Caches and the key-value store get
+//    somewhat less, so that other tables can still grow, and tracked jobs get somewhat more
+//    (`#headroomOf`).
 // 3. It converts the grant into the table's own unit, as `Allowance.max`.
 //
 // In a full pool a grant stays as it is, so a table can replace what it loses, and evicts nothing
@@ -18,27 +19,31 @@ import { assert } from "../lib/assert.ts";
 import { type OwnerClass, POOLED, type PooledOwner } from "./memory-classes.ts";
 
 const MIB = 1 << 20;
-/** Reserves are given in units: this part of the memory, up to `UNIT_BYTES_MAX`. */
+/** Reserves are measured in units. A unit is this fraction of the memory, at most `UNIT_BYTES_MAX`. */
 const UNIT_PART = 1 / 512;
 const UNIT_BYTES_MAX = 2 * MIB;
 /** The pool is full when so many units are left. With tenants it is twice as many. */
 const RESERVED_UNITS = 16;
-/** What each table may have however full the pool is. The work of clients gets it on top of what it had then. */
+/** The guaranteed minimum of each table, in units. Tables of client work get it in addition to their last grant. */
 const OWN_UNITS: Readonly<Record<OwnerClass, number>> = { state: 0.5, evicting: 4, work: 8 };
 /**
- * A delayed job is acknowledged already, and without room it holds up its partition. So tracked jobs go this far beyond a full
- * pool. They outlive their leader, so they get nothing on top: each election would add to it.
+ * Tracked jobs may exceed a full pool by `extraUnits`, because a delayed job that cannot be tracked
+ * blocks its partition. Their minimum is not added to their grant, or each election would raise
+ * their limit.
  */
 const JOBS = { table: "queue_messages", extraUnits: 36, ownUnits: 1 };
 const ownUnitsOf = (table: string, kind: OwnerClass): number =>
   table === JOBS.table ? JOBS.ownUnits : OWN_UNITS[kind];
-/** Tables that are full in normal use leave so much free, or nothing else could ever grow beside them. */
+/** Caches are always full, so they leave this many units free. Otherwise no other table could grow. */
 const CACHES_LEAVE_UNITS = 32;
-/** With less than this free, old idempotency keys give way. */
+/** With fewer units free, old idempotency keys are evicted. */
 const GIVE_WAY_UNITS = 16;
-/** Beyond a quarter of the memory, keys leave so much free for timers, topics and jobs. */
+/**
+ * Once the key-value store exceeds a quarter of the memory, it leaves this many units for timers,
+ * topics and jobs.
+ */
 const KEYS_LEAVE_UNITS = 8;
-/** What the reserves of all tenants keep of a table in a full pool, where that is not half a unit. */
+/** The units of a table that all tenants together keep in a full pool. The default is 0.5. */
 const TENANT_UNITS: Readonly<Record<string, number>> = {
   key_bytes: 6,
   schedule_bytes: 3,
@@ -86,9 +91,9 @@ export interface PooledTable {
 export interface Allowance {
   /** The most that its `total` may reach. */
   max: number;
-  /** So much of its `total` takes one unit of the reserves. */
+  /** One unit of memory, in the measure of the table's `total`. */
   readonly unit: number;
-  /** So much of it the reserves of all tenants have at least. */
+  /** The minimum for all tenants' reserves together, in the same measure. */
   readonly forTenants: number;
   /** `max` never falls below about this. */
   readonly least: number;
@@ -113,7 +118,10 @@ export class MemoryPool {
   usedBytes = 0;
   /** What the process takes beyond its owners' counts, without passing garbage. */
   measuredBytes = 0;
-  /** What waiting readers, members and open transactions take of `usedBytes`, and how much of that is no passing peak. */
+  /**
+   * The part of `usedBytes` for waiting readers, members and open transactions, and the part of
+   * that which is not a short peak.
+   */
   clientBytes = 0;
   lastingClientBytes = 0;
   /** The bytes that old idempotency keys should free for the state. */
@@ -205,7 +213,10 @@ export class MemoryPool {
     return owners.sort(([, one], [, other]) => other - one);
   }
 
-  /** The allowance of a table, which each look updates. It has no end for a table that does not draw from the pool. */
+  /**
+   * The allowance of a table, which each `check` updates. It is unlimited for a table that does not
+   * draw from the pool.
+   */
   allowanceOf(table: PooledTable): Readonly<Allowance> {
     const owner = POOLED.get(table.name);
     if (owner === undefined) return { max: Infinity, unit: 0, forTenants: 0, least: 0 };

@@ -81,7 +81,8 @@ export class KeyShares implements KeyGuard {
     if (!mayPropose || !isProtected) return;
     this.#evictSurplus();
     if (this.#nextMax === undefined) return;
-    // Renewed keys must not push out young ones in place of those that give way, and `#evictSurplus` may renew one more.
+    // The new limit must hold all young keys, the pending renewals, and one more renewal by
+    // `#evictSurplus`.
     const least =
       allowed < this.#limit.allowance.max ? this.#youngCount + this.#renewals.weight + 1 : 0;
     const idempotencyKeysMax = Math.min(
@@ -92,12 +93,15 @@ export class KeyShares implements KeyGuard {
     this.#proposed.set("", true, writes.propose([{ kind: "settings", ...wanted }]));
   }
 
-  /** A lower limit evicts only when the next key is applied. If state waits for the room, a copy of the oldest key is that key. */
+  /**
+   * A lower limit evicts only when the next key is applied. If other tables need the memory now,
+   * this renews the oldest key to trigger that.
+   */
   #evictSurplus(): void {
     const { log, state } = this.#replica;
     const isDue = this.#shares.pool.wantedBytes > 0 && state.keys.size > state.idempotencyKeysMax;
     if (!isDue || this.#renewals.size > 0 || log.isFull) return;
-    // Young keys make room only for new ones.
+    // Young keys are evicted only by new keys, never to free memory.
     if (this.#youngCount >= state.idempotencyKeysMax) return;
     const key = state.keys.pass({ number: 0, address: 0 }, 1, this.#outcome);
     if (key !== undefined) this.#renew(key);
@@ -115,7 +119,10 @@ export class KeyShares implements KeyGuard {
     this.renewed += 1;
   }
 
-  /** How many keys the memory allows. When the state needs room, the old ones give way. */
+  /**
+   * The number of keys that fit into memory. If other tables need memory, it excludes enough old
+   * keys to free that.
+   */
   #allowed(): number {
     const { max, least } = this.#limit.allowance;
     const { wantedBytes } = this.#shares.pool;
@@ -128,13 +135,13 @@ export class KeyShares implements KeyGuard {
     return Math.max(1, Math.min(max, Math.ceil(Math.max(fitting, least, this.#youngCount + 1))));
   }
 
-  /** The number of keys that are not known to be old. */
+  /** The number of keys that may be younger than `youngKeysMs`: the scan for old ones can lag. */
   get #youngCount(): number {
     const { keys } = this.#replica.state;
     return keys.size - Math.max(0, this.#firstYoung.number - keys.dropped);
   }
 
-  /** Undefined if the applied limit will do. A small difference is not worth a log entry. */
+  /** The limit to log next. Undefined if the applied one is close enough, because each change costs a log entry. */
   #fittingMax(allowed: number): number | undefined {
     const { state, settings } = this.#replica;
     const [applied, configured] = [state.idempotencyKeysMax, settings.wanted.idempotencyKeysMax];
@@ -151,7 +158,8 @@ export class KeyShares implements KeyGuard {
 
   beforeKeys(count: number): void {
     if (count === 0 || this.#shares.scopes.length === 1) return;
-    // With so many renewals per new key, even a window full of protected keys uses up only half of the lead over eviction.
+    // Scans far enough per new key to stay ahead of eviction, even if every scanned key must be
+    // renewed.
     const renewals = count * 2 * this.#tuning.leavingKeysShare;
     this.#protect(renewals * this.#tuning.checksPerRenewal, count);
   }

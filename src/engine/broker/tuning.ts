@@ -164,7 +164,7 @@ export interface BrokerTuning {
   /** Milliseconds between two notes of the log's index, which tell the age of leases, and the number of notes. */
   readonly stallMarkMs: number;
   readonly stallMarksMax: number;
-  /** Number of leases, and of offsets, that one look for a queue's stuck job examines. */
+  /** Number of leases, and of offsets, that one search for a queue's stuck job examines. */
   readonly stallStepJobsMax: number;
   /** Attempts from which a job counts as failing: more than a queue allows by default. */
   readonly stallAttemptsMin: number;

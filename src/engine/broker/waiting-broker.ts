@@ -82,7 +82,7 @@ export const WAITING_BROKER = {
   deleteGroup: refused,
   groupMembers: {
     join: () => fail(REFUSAL),
-    share: nothing,
+    assignment: nothing,
     confirm: nothing,
     answered: nothing,
     onChange: notCalled,

@@ -119,7 +119,7 @@ export interface Stretch {
   readonly toOffset: number;
 }
 
-/** The next plain bytes of a new file: a range of another file, or a piece of the plan of compaction by key. */
+/** The next plain bytes of a new file: a range of another file, or a fragment of the plan of compaction by key. */
 export type Content = { readonly bytes: number } & (
   | { readonly name: string; readonly position: number }
   | { readonly piece: number }
@@ -146,13 +146,13 @@ export interface DeriveArchiveJob {
 /** A job that begins the plan of a file. */
 export interface PlanKeysJob extends ChunkSelection {
   readonly kind: "plan_keys";
-  /** The bytes of records in a piece. */
+  /** The bytes of records in a fragment. */
   readonly pieceBytes: number;
   /** By partition key: chunks that are younger or end later are left out. */
   readonly limits?: ReadonlyMap<number, { readonly youngMs: number; readonly endOffset: number }>;
 }
 
-/** A job that divides a complete plan into pieces that each take about as long as writing `pieceBytes`. */
+/** A job that divides a complete plan into fragments that each take about as long as writing `pieceBytes`. */
 export interface LayOutJob {
   readonly kind: "lay_out_plan";
   readonly form: ArchiveForm;
@@ -175,7 +175,7 @@ export type PlanJob =
   | LayOutJob
   | { readonly kind: "drop_plan" };
 
-/** A piece that a `plan_keys` job has made: the keys of its partitions, and about what a job reads for it. */
+/** A fragment that a `plan_keys` job has made: the keys of its partitions, and about what a job reads for it. */
 export interface KeyFragment {
   readonly keys: readonly number[];
   readonly readBytes: number;
@@ -227,7 +227,7 @@ export interface MappedKeys {
 
 /** The result of a `filter_chunks` job. */
 export interface FilteredChunks {
-  /** Of this piece and all earlier ones. */
+  /** Of this fragment and all earlier ones. */
   readonly remains: Remains;
   readonly removed: number;
   readonly isForced: boolean;

@@ -154,7 +154,8 @@ export class SegmentLog {
     this.rewriter.syncedIndex = () => this.#syncedIndex;
     this.keys.seal = () => {
       const { active } = this.segments;
-      // Its unused end pays for the rest of the next segment.
+      // Sealing frees the segment's unused end, so only the rest of the next segment needs new
+      // space.
       const unusedBytes = Math.max(0, active.fileBytes - sealedBytes(active.position));
       if (!this.space.allows(new DiskBytes(limits.segmentBytes - unusedBytes), DiskBytes.NONE))
         return false;

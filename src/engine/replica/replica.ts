@@ -479,14 +479,14 @@ export class Replica {
     const now = this.clock.monotonicMs();
     this.diskWatch.tick();
     this.leaderChange.tick();
-    // What is left of the last round has waited long enough.
+    // When a new round is due, first finish the slices of the last one.
     if (this.#times.takesRound(now)) {
       this.slices.runAll();
       this.#beginRound(now);
     }
     // A log that waits to be closed has no rounds, and a write that found the disk full would keep it open for ever.
     if (this.log.jobs.isEnding && this.#times.takesFreeSpaceCheck(now)) this.log.retryRefused();
-    // Nobody waits for a log that rests, and each further turn would cost it time.
+    // An idle log has no writes to delay, so run all slices in this turn.
     if (this.isResting) this.slices.runAll();
     this.reads.tick();
     this.turn();

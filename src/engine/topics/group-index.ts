@@ -1,4 +1,4 @@
-// Finds the topics of a consumer group without a check of all topics. It is a sorted list with one number for each committed
+// Finds the topics of a consumer group without scanning all topics. It is a sorted list with one number for each committed
 // offset: 21 bits of the hash of the group's name, and then 32 bits of the topic's id.
 
 import { hash32 } from "../../base/lib/checksum.ts";

@@ -27,7 +27,7 @@ export async function quietReplies(
   if (!isQuiet(found)) return undefined;
   if (mayWait(call, wait)) {
     const watched = topics.map(({ partitions }, i) => ({
-      topic: found[i]?.held as PinnedTopic,
+      topic: found[i]?.pinned as PinnedTopic,
       partitions,
     }));
     const hadRoom = await waitOnce(call, watchOfTopics(call, watched), wait);
@@ -50,7 +50,7 @@ export async function quietReplies(
 }
 
 function isAtEnds(named: NamedTopic | undefined, partitions: Asked): boolean {
-  if (named?.held === undefined) return false;
+  if (named?.pinned === undefined) return false;
   for (const { index, leaderEpoch, offset } of partitions)
     if (!named.endsAt(index, leaderEpoch, offset)) return false;
   return true;

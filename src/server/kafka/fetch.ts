@@ -1,4 +1,12 @@
 // Fetch: waits for records, and returns them as batches that begin at the offsets asked for.
+//
+// `partitionsOf` takes these steps:
+//
+// 1. A fetch of many partitions first tries `quietReplies`, which answers cheaply if nothing arrives.
+// 2. It waits for `minBytes` or the timeout. Topics are looked up again after each wait.
+// 3. Before an error that makes a consumer reset its offset, a majority must confirm this leader.
+// 4. It reads one page. It waits for the bucket (a cold read) only while the page is empty. If the
+//    time runs out, the connection's next identical fetch takes those reads over.
 
 import { limits } from "../../base/config/mod.ts";
 import { ColdPartitions, type PinnedTopic, readerClassOf, waitMsOf } from "../serving/mod.ts";
@@ -100,7 +108,7 @@ const finderOf =
   (): NamedTopic[] =>
     topics.map(({ name, id }, i) => {
       const named = new NamedTopic(call, call.version >= BY_ID ? id : name);
-      first[i] ??= named.held;
+      first[i] ??= named.pinned;
       return named;
     });
 

@@ -34,7 +34,7 @@ export const failed = (error: number): Located => ({
 /** A topic that a reader names, as the node's state has it until the next wait. */
 export class NamedTopic {
   /** Undefined if the reader may not or cannot read it here. */
-  readonly held: PinnedTopic | undefined;
+  readonly pinned: PinnedTopic | undefined;
   readonly #broker: Call["broker"];
   readonly #error: number;
   readonly #epoch: number;
@@ -47,12 +47,12 @@ export class NamedTopic {
     this.#error = errorOf(call, name);
     const isOpen = name !== undefined && this.#error === CODE.none;
     const found = isOpen ? listedTopic(broker, name) : undefined;
-    this.held = found && new PinnedTopic(call.serving, found);
+    this.pinned = found && new PinnedTopic(call.serving, found);
   }
 
   /** @param epoch The leader epoch that the client knows. A client that sends 0 knows none. */
   locate(partition: number, epoch: number): Located {
-    const topic = this.held;
+    const topic = this.pinned;
     const error = this.#errorOf(partition, epoch);
     if (error !== CODE.none || topic === undefined) return failed(error);
     // No wait lies between the constructor and here, so the handle need not check its topic for each partition.
@@ -63,7 +63,7 @@ export class NamedTopic {
 
   /** Whether `locate` would find a partition whose stable end is `offset`, and the client knows no later leader. It is much faster. */
   endsAt(partition: number, epoch: number, offset: number): boolean {
-    const topic = this.held;
+    const topic = this.pinned;
     if (topic === undefined || this.#errorOf(partition, epoch) !== CODE.none) return false;
     const isKnown = epoch <= this.#epoch || this.#epoch === NO_EPOCH;
     return isKnown && this.#broker.partition(topic.id, partition).nextOffset === offset;
@@ -72,7 +72,7 @@ export class NamedTopic {
   #errorOf(partition: number, epoch: number): number {
     if (this.#error !== CODE.none) return this.#error;
     if (epoch > 0 && epoch < this.#epoch) return CODE.fencedLeaderEpoch;
-    const exists = partition >= 0 && partition < (this.held?.partitions ?? 0);
+    const exists = partition >= 0 && partition < (this.pinned?.partitions ?? 0);
     return exists ? CODE.none : CODE.unknownTopicOrPartition;
   }
 }

@@ -218,7 +218,7 @@ class Produce {
     await this.submit(i + 1);
   }
 
-  /** Refuses what needs no check of the batch. */
+  /** Makes the checks that do not need the batch. */
   #check({ topic }: Part): void {
     if (Math.abs(this.#acks) > 1)
       throw new BatchRefused(CODE.invalidRequiredAcks, `acks is ${this.#acks}, not -1, 0 or 1`);

@@ -182,7 +182,7 @@ function pollAsMember<T>(
   }
   const { joining, seat } = poll.joined;
   const waitMs = Math.max(0, poll.endMs - performance.now());
-  const share = broker.groupMembers.share(seat, joining, waitMs);
+  const share = broker.groupMembers.assignment(seat, joining, waitMs);
   if (share === undefined) return poll.answer(undefined);
   const paused = new Set(poll.request.paused);
   const partitions = share.partitions.filter((partition) => !paused.has(partition));

@@ -1,15 +1,15 @@
 // Large work asks here before it takes memory: whatever parses, decompresses or builds more than `LARGE_BYTES`.
 //
 // Each step names an estimate, but the gate goes by what the process is measured to use just then. So a wrong estimate costs
-// the few steps that run, and not a crowd. A step's room is the ceiling, less the measured memory, less the estimates of the
-// steps that have not ended. Query processes give way to it.
+// the few steps that run, and not a crowd. A step's headroom is the ceiling, less the measured memory, less the estimates of the
+// steps that have not ended. Query processes are ended if a step needs their memory.
 //
-// - With much room, a step begins at once.
-// - With little, a class runs one step at a time.
-// - Without room, the thread collects. If that does not help and no step is left to end, the step is refused.
+// - With much headroom, a step begins at once.
+// - With little, each work class (see below) runs one step at a time.
+// - Without headroom, the thread collects garbage. If that does not help and no step is left to end, the step is refused.
 //
 // A work class is one kind of work of one scope. Its steps begin in the order of their arrival, and classes take turns. So steps that
-// wait for a slow disk or bucket hold up only their like. Each thread has a gate, and all share their estimates.
+// wait for a slow disk or bucket hold up only their own class. Each thread has a gate, and all share their estimates.
 //
 // A step must not wait for a client or for another step of its class, and a read must not wait for a majority.
 
@@ -23,18 +23,18 @@ import type { Shares } from "../../base/model/shares.ts";
 
 /** Work on no more bytes does not ask. */
 export const LARGE_BYTES = 65_536;
-/** A step that needs no more always has room: it takes less than it may free. */
+/** A step that needs no more always has headroom: it takes less than it may free. */
 export const SLIGHT_BYTES = 1_048_576;
-/** The steps of one class that run at once with much room. They share one thread, so more would only wait with their memory. */
+/** The steps of one class that run at once with much headroom. They share one thread, so more would only wait with their memory. */
 const CLASS_STEPS_MAX = 16;
-/** There is much room while so many reserves are left below the ceiling. */
+/** There is much headroom while so many reserves are left below the ceiling. */
 const MUCH_RESERVES = 2;
 /** No step begins after this time in one pass of the event loop. */
 const PASS_MS = 10;
 /** A step waits so long at most. Once one has waited half of that, its class refuses new ones at once. */
 const WAIT_MS_MAX = limits.BODY_DEADLINE_MS;
 const CLASS_WAITING_MAX = 10_000;
-/** A step without room waits so long for bodies and replies to go. */
+/** A step without headroom waits so long for bodies and replies to go. */
 const PATIENCE_MS = 2000;
 const POLL_MS = 20;
 
@@ -45,7 +45,7 @@ const AT = { lasting: 0, queries: 1, held: 2 };
 export interface Step {
   readonly bytes: number;
   readonly isWaiting: boolean;
-  /** Gives back the step's room, or its place in the class. May be called more than once. */
+  /** Gives back the step's headroom, or its place in the class. May be called more than once. */
   end(): void;
 }
 
@@ -72,7 +72,7 @@ export interface GateLink {
 /** Admits the large work of one thread. */
 export class MemoryGate {
   readonly memory: SharedArrayBuffer;
-  /** The estimate for a step whose size is unknown beforehand, such as a listing. A full node still has room for one. */
+  /** The estimate for a step whose size is unknown beforehand, such as a listing. A full node still has headroom for one. */
   readonly usualBytes: number;
   readonly counts = { begun: 0, delayed: 0, refused: 0 };
   /** Ends the query processes whose memory a step needs. On other threads, the main thread's timer does that. */
@@ -128,7 +128,7 @@ export class MemoryGate {
 
   /** What further work may take now. */
   headroomBytes(): number {
-    // A node that lives above its ceiling keeps a little room, or nobody could drain it.
+    // A node that lives above its ceiling keeps a little headroom, or nobody could drain it.
     const ceilingBytes = Math.max(
       this.#limitBytes - this.#reserveBytes,
       (this.#numbers[AT.lasting] as number) + this.#reserveBytes / 2,
@@ -136,7 +136,7 @@ export class MemoryGate {
     return this.#isEnforced ? ceilingBytes - this.measure() - this.heldBytes : Infinity;
   }
 
-  /** Whether there is room for so many bytes, if need be after a collection. For work that cannot wait, such as an arriving body. */
+  /** Whether there is headroom for so many bytes, if need be after a collection. For work that cannot wait, such as an arriving body. */
   hasRoom(bytes: number): boolean {
     collector()?.relieve(bytes);
     if (bytes <= SLIGHT_BYTES || bytes <= this.headroomBytes()) return true;
@@ -144,7 +144,7 @@ export class MemoryGate {
     return bytes <= this.headroomBytes();
   }
 
-  /** The refusal of work that has no room now. */
+  /** The refusal of work that has no headroom now. */
   overloaded(bytes: number): Refusal {
     const room = Math.max(0, Math.floor(this.headroomBytes()));
     return this.#refusal(
@@ -216,7 +216,7 @@ export class MemoryGate {
   /** Begins a step if it may. */
   #begin(workClass: WorkClass, step: Entry): boolean {
     const neededBytes = step.bytes + (this.#numbers[AT.queries] as number);
-    // A slight step in an empty class begins whatever the memory, so it saves the measurement.
+    // A slight step in a class with no running step begins whatever the memory, so it saves the measurement.
     const isSure = workClass.running === 0 && step.bytes <= SLIGHT_BYTES;
     const hasMuch =
       isSure || this.headroomBytes() - neededBytes >= MUCH_RESERVES * this.#reserveBytes;

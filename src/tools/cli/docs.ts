@@ -39,7 +39,8 @@ function found(words: string): (typeof GENERATED)[string] {
     .map(({ link, heading, excerpt }) => ({
       page: link.replace(/^\/docs\/[^/]+\/|#.*/g, ""),
       heading,
-      excerpt,
+      // The index has a space where the page has markup.
+      excerpt: excerpt.replace(/ ([,.;:])(?= |$)/g, "$1"),
     }));
   if (sections.length === 0)
     throw new FatalError(
@@ -47,7 +48,7 @@ function found(words: string): (typeof GENERATED)[string] {
       `No page has the name or the words "${words}". ayder help docs lists the pages`,
     );
   const texts = sections.map(
-    ({ page, heading, excerpt }) => `**${heading}** (\`ayder docs ${page}\`)\n${excerpt}`,
+    ({ page, heading, excerpt }) => `**${heading}** (\`ayder docs ${page}\`)\n\n${excerpt}`,
   );
   return { text: () => texts.join("\n\n"), data: () => ({ sections }) };
 }

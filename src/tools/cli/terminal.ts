@@ -86,7 +86,7 @@ export function escapingOutput(output: Output): Output {
   };
 }
 
-/** Writes the bytes of a value, and then `ending`. A terminal gets them as one line of a `escapingOutput`. */
+/** Writes the bytes of a value, and then `ending`. A terminal gets them as one line of an `escapingOutput`. */
 export function printBytes(output: Output, bytes: Buffer, ending: "" | "\n"): void {
   if (output.isTerminal) output.print(bytes.toString());
   else emit(Buffer.concat([bytes, Buffer.from(ending)]));

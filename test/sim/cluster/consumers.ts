@@ -58,7 +58,7 @@ export class ConsumerCalls {
         if (broker.leaderGate() === undefined) this.steady.call(node, broker, topic);
         const seat = broker.groupMembers.join(joining);
         if (!seat.ok) return Promise.resolve(fail(seat.error));
-        const share = broker.groupMembers.share(seat.value, joining, 0);
+        const share = broker.groupMembers.assignment(seat.value, joining, 0);
         const pages: Page[] = [];
         for (const [i, partition] of share?.partitions.entries() ?? []) {
           const from = (share?.committed[i] ?? -1) + 1;

@@ -130,7 +130,7 @@ export class SteadyMembers {
     const promise = course.change(broker);
     const joining = { topicId: topic.id, group: GROUP, member, sessionMs: SESSION_MS, held: [] };
     const seat = broker.groupMembers.join(joining);
-    const share = seat.ok ? broker.groupMembers.share(seat.value, joining, 0) : undefined;
+    const share = seat.ok ? broker.groupMembers.assignment(seat.value, joining, 0) : undefined;
     const confirmed = share && broker.groupMembers.confirm(joining);
     if (share === undefined || confirmed === undefined) return;
     this.#world.later(node, confirmed, ({ ok }) => {

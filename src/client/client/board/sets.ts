@@ -4,7 +4,7 @@ import { AyderError } from "../errors.ts";
 import { queryOf } from "../paths.ts";
 import { type Client, GROUP, PRIORITIES } from "../tasks/record.ts";
 
-/** A worker with short tasks is between two requests at most checks. */
+/** A worker with short tasks often holds no lease when it is polled, so it counts as working for this long. */
 const WORKING_MS = 10_000;
 
 type Counter = "done" | "retried" | "merged" | "runs" | "run_ms";

@@ -1,19 +1,23 @@
 // The handle of a sent task: its state, its progress, its result and its cancellation.
 //
 // The node has no state for a task as such. A handle derives it from two sources: the outcome that
-// a worker has stored under a key, and the state of the task's job in its queue. `#poll` polls
+// a worker has stored under a key, and the state of the task's job in its queue. `#poll` reads
 // both:
 //
 // 1. It reads the outcome. For a send with an id, that is the first one at or after its offset,
 //    because a later send with that id may have run in its place.
 // 2. Unless the outcome has the send's own offset, it asks the queue. If the job is settled, it
-//    reads the outcome again, since a worker stores it no later than it settles the job.
+//    reads the outcome again, since a worker stores it no later than it settles the job. A quick poll
+//    that finds no outcome skips this step.
 // 3. A stored failure counts only while its job is dead, because a dead task can be run again.
 //
 // `result` repeats this poll, with pauses that double from 250 ms to 10 s. A watch that all handles
 // of a set share (`results.ts`) ends a pause early. The watch only saves time: if it fails, the
 // polls still find the outcome. A task counts as ended without a result only after two polls in a
 // row have found it so, because a cancellation stores its outcome after it has ended the job.
+//
+// An outcome at a later offset counts for this send only if that send replaced it (`#isOwn`). If
+// the watch was running before the send (`#seen`), `result` waits first and polls afterwards.
 
 import { cancelAt } from "../board/cancel.ts";
 import { refText } from "../board/listed.ts";
@@ -66,8 +70,8 @@ const RUNNING: Partial<Record<JobState, TaskState>> = {
 /** The handle of a task in a cluster. */
 export class Handle<Result> implements TaskHandle<Result> {
   readonly #shared: Shared;
-  readonly #place: SendAddress;
-  /** The end that it has reported. The end of a later send with its id must not replace that. */
+  readonly #send: SendAddress;
+  /** The final status that was reported. A later send with the same id must not change it. */
   #end: Status | undefined;
   #seen: ReadonlySet<string> | undefined;
 
@@ -75,19 +79,19 @@ export class Handle<Result> implements TaskHandle<Result> {
   constructor(shared: Shared, place: SendAddress, seen?: ReadonlySet<string>) {
     this.#seen = seen;
     this.#shared = shared;
-    this.#place = place;
+    this.#send = place;
   }
 
   get address(): string {
-    return refText(this.#place);
+    return refText(this.#send);
   }
 
   get #topic(): string {
-    return `${this.#shared.set}.${this.#place.priority}`;
+    return `${this.#shared.set}.${this.#send.priority}`;
   }
 
   toString(): string {
-    return `${this.#shared.set}/${stemOf(this.#place)}${this.#place.offset}`;
+    return `${this.#shared.set}/${stemOf(this.#send)}${this.#send.offset}`;
   }
 
   toJSON(): string {
@@ -105,14 +109,14 @@ export class Handle<Result> implements TaskHandle<Result> {
 
   /** A failure is not kept, since a dead task can be run again. */
   #keep(status: Status): Status {
-    if (this.#place.id !== undefined && ["done", "cancelled", "ended"].includes(status.state))
+    if (this.#send.id !== undefined && ["done", "cancelled", "ended"].includes(status.state))
       this.#end = status;
     return status;
   }
 
   /** Whether the first outcome at or after this send is its own, as far as anything tells. */
   #isOwn(at: number, outcome: Outcome): boolean {
-    const { offset } = this.#place;
+    const { offset } = this.#send;
     const { from, begun } = outcome.error ? outcome : {};
     if ((from ?? at) <= offset) return true;
     // Only a send that has begun can have taken the place of earlier ones.
@@ -120,15 +124,15 @@ export class Handle<Result> implements TaskHandle<Result> {
   }
 
   async progress<T>(): Promise<T | undefined> {
-    return (await this.#shared.results.read<T>("p", this.#place))?.value;
+    return (await this.#shared.results.read<T>("p", this.#send))?.value;
   }
 
   /** @param isThorough Whether a task without an outcome is looked up in its queue. */
   async #poll(isThorough: boolean, signal?: AbortSignal): Promise<Status> {
     if (this.#end?.outcome !== undefined) return this.#end;
     const { results } = this.#shared;
-    const { offset, id } = this.#place;
-    const read = () => results.read<Outcome>("r", this.#place, signal);
+    const { offset, id } = this.#send;
+    const read = () => results.read<Outcome>("r", this.#send, signal);
     let found = await read();
     if (!found && !isThorough) return { state: "waiting" };
     // A worker stores an outcome before the job is settled, or with it. So once the job is, no earlier outcome can appear.
@@ -150,7 +154,7 @@ export class Handle<Result> implements TaskHandle<Result> {
     offset: number,
     signal?: AbortSignal,
   ): Promise<{ state: JobState; successor?: { state: JobState } }> {
-    const path = `${groupPathOf(this.#topic, GROUP)}/jobs/${this.#place.partition}/${offset}`;
+    const path = `${groupPathOf(this.#topic, GROUP)}/jobs/${this.#send.partition}/${offset}`;
     return this.#shared.ayder.cluster.json({ path, signal });
   }
 
@@ -166,17 +170,19 @@ export class Handle<Result> implements TaskHandle<Result> {
       );
     const timer = timeoutMs === undefined ? undefined : after(timeoutMs, late);
     let poke = new AbortController();
-    const unsubscribe = this.#shared.results.subscribe(this.#place, (outcome) =>
+    const unsubscribe = this.#shared.results.subscribe(this.#send, (outcome) =>
       poke.abort(outcome ?? null),
     );
-    const nap = async (ms: number): Promise<Outcome | null | undefined> => {
+    const waitForOutcome = async (ms: number): Promise<Outcome | null | undefined> => {
       await orAbort(pause(ms, poke.signal), end.signal);
       const announced = poke.signal.reason;
       poke = new AbortController();
       return announced;
     };
     try {
-      return resultOf(await orAbort(this.#outcome(nap, end.signal), end.signal)) as Result;
+      return resultOf(
+        await orAbort(this.#outcome(waitForOutcome, end.signal), end.signal),
+      ) as Result;
     } finally {
       clearTimeout(timer);
       forget();
@@ -186,17 +192,17 @@ export class Handle<Result> implements TaskHandle<Result> {
     }
   }
 
-  /** @param nap Waits, and ends early with the outcome, or with null if one with the task's id was stored. */
+  /** @param waitForOutcome Waits, and ends early with the outcome, or with null if one with the task's id was stored. */
   async #outcome(
-    nap: (ms: number) => Promise<Outcome | null | undefined>,
+    waitForOutcome: (ms: number) => Promise<Outcome | null | undefined>,
     signal: AbortSignal,
   ): Promise<Outcome> {
     const { results } = this.#shared;
     let [pauseMs, isThorough, wasEnded] = [POLL_MS_MIN, false, false];
-    // A watch that is older than the task cannot miss its outcome, so the first check can wait.
-    if (this.#seen === results.seen && this.#seen?.has(keyOf("r", this.#place)) === false) {
+    // A watch that is older than the task cannot miss its outcome, so the first poll can wait.
+    if (this.#seen === results.seen && this.#seen?.has(keyOf("r", this.#send)) === false) {
       this.#seen = undefined;
-      const announced = await nap(pauseMs);
+      const announced = await waitForOutcome(pauseMs);
       if (announced && announced.error?.code !== "task_failed") return announced;
       isThorough = announced === undefined;
     }
@@ -213,7 +219,7 @@ export class Handle<Result> implements TaskHandle<Result> {
         return { error: { code: "result_unavailable", message } };
       }
       wasEnded = status?.state === "ended";
-      const announced = await nap(wasEnded ? POLL_MS_MIN : pauseMs);
+      const announced = await waitForOutcome(wasEnded ? POLL_MS_MIN : pauseMs);
       if (announced && announced.error?.code !== "task_failed") return announced;
       isThorough = announced === undefined;
       pauseMs = isThorough ? Math.min(2 * pauseMs, POLL_MS_MAX) : POLL_MS_MIN;
@@ -221,7 +227,7 @@ export class Handle<Result> implements TaskHandle<Result> {
   }
 
   cancel(): Promise<boolean> {
-    return cancelAt(this.#shared, this.#place);
+    return cancelAt(this.#shared, this.#send);
   }
 }
 

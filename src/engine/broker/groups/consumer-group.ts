@@ -1,7 +1,7 @@
 // One group of Kafka's consumer protocol (KIP-848). A pure state machine, like `ClassicGroup`. A
 // change of the members, their subscriptions or their topics raises the group's epoch. An assignor
 // then gives each member a target, and each member moves towards its own with its heartbeats,
-// without waiting for the others.  While a group moves from one protocol to the other, it also
+// without waiting for the others. While a group moves from one protocol to the other, it also
 // serves classic members: their join counts as a heartbeat.
 //
 // `beat` takes these steps for each heartbeat:
@@ -15,6 +15,10 @@
 //    owner only when the old one has given it up, or has been removed.
 //
 // `image` and `restore` carry the group to the next leader, with all epochs and targets.
+//
+// A pattern is tested against a few topics at a time (`#search`, `searchOn`). New matches also go
+// to the other members with that pattern (`#shareMatches`). `adopt` converts a classic group, and
+// `classicImage` converts back. `join`, `sync` and `heartbeat` serve classic members meanwhile.
 
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
@@ -353,7 +357,8 @@ export class ConsumerGroup {
     if (this.#unaware.size === 0) this.#awareMs = nowMs + 2 * this.#tuning.consumerBeatMs;
     const found = matched.filter((name) => !old.topics.has(name));
     const foundBytes = JSON.stringify(found).length;
-    // A heartbeat rewrites less for others than one member may state. The rest find their matches themselves.
+    // Limits the bytes that one heartbeat rewrites for other members. The remaining members find
+    // the matches themselves.
     let leftBytes = this.#tuning.memberBytesMax / 4;
     for (const other of found.length > 0 ? this.#roster.all() : []) {
       if (other.statement.pattern !== pattern) continue;
@@ -555,7 +560,10 @@ export class ConsumerGroup {
     return undefined;
   }
 
-  /** Removes the members whose time is up. One whose report is unconfirmed may have done all that it must. */
+  /**
+   * Removes the members whose time is up. A member with an unconfirmed report may have revoked its
+   * partitions already, so only its session can expire.
+   */
   tick(nowMs: number): void {
     for (const member of this.#roster.all())
       if (Math.min(member.deadlineMs, isUnconfirmed(member) ? Infinity : member.dueMs) <= nowMs)

@@ -3,6 +3,10 @@
 //
 //   statement   0 u32 | JSON
 //   holding     255 u8 | JSON
+//
+// A commit can carry an older epoch than the member has by now. It is valid for a partition only if
+// the member has owned that partition ever since. `keptSince` has the first valid epoch of each
+// partition, and `keptEpoch` is the default for those that it omits.
 
 import { ByteWriter, decodeText, encodeText, viewOf } from "../../../base/lib/bytes.ts";
 import type { Scope } from "../../../base/model/scopes.ts";

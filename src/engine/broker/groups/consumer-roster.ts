@@ -32,7 +32,7 @@ export interface Member {
   deadlineMs: number;
   /** When it is removed unless it has given up partitions or, with the classic protocol, has joined again. */
   dueMs: number;
-  /** When its unconfirmed report stands. */
+  /** The time from which its unconfirmed report is believed. */
   unconfirmedUntilMs?: number | undefined;
   /** Whether it has reported all its partitions to this leader since it last joined or got one. */
   hasTakenUp: boolean;

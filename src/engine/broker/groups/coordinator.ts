@@ -175,7 +175,7 @@ export class Coordinator {
    * Gives up the partitions that a member has too many, and takes free ones. Undefined: the request is not its newest.
    * @param waitMs For how long the request may wait from now on. The session does not end meanwhile.
    */
-  share(
+  assignment(
     seat: Seat,
     partitions: number,
     nowMs: number,
@@ -202,7 +202,7 @@ export class Coordinator {
       since.set(partition, group.generation);
       this.#touch(member);
     }
-    return shareOf(member);
+    return assignmentOf(member);
   }
 
   /** Starts the session of a member anew, because its request is answered now. */
@@ -241,7 +241,7 @@ export class Coordinator {
     return member !== undefined;
   }
 
-  /** Calls `wake` once, when the share of a member may change. Returns a function that cancels the call. */
+  /** Calls `wake` once, when the assignment of a member may change. Returns a function that cancels the call. */
   onChange({ member: { group } }: Seat, wake: () => void): () => void {
     group.wakes.add(wake);
     return () => group.wakes.delete(wake);
@@ -326,8 +326,8 @@ export class Coordinator {
   }
 }
 
-/** The present share of a member. */
-export const shareOf = ({ group, since }: Readonly<Member>): MemberAssignment => ({
+/** The present assignment of a member. */
+export const assignmentOf = ({ group, since }: Readonly<Member>): MemberAssignment => ({
   generation: group.generation,
   partitions: [...since.keys()].sort((left, right) => left - right),
 });

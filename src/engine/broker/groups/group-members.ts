@@ -15,7 +15,7 @@ import { wrongMode } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { assignedPartitions } from "./consumer-protocol.ts";
 import type { Coordinator, Joining, MemberAssignment, Seat, Unstored } from "./coordinator.ts";
-import { shareOf } from "./coordinator.ts";
+import { assignmentOf } from "./coordinator.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { GroupRounds } from "./group-rounds.ts";
 import type { GroupStore } from "./group-store.ts";
@@ -51,7 +51,7 @@ interface ListedMember extends MemberAssignment {
 export type MemberApi = Pick<
   GroupMembers,
   | "join"
-  | "share"
+  | "assignment"
   | "confirm"
   | "answered"
   | "onChange"
@@ -206,25 +206,26 @@ export class GroupMembers {
    * records must not be read again. `confirm` must pass before the member learns any of this.
    * Undefined: the member has left or asked again.
    */
-  share(
+  assignment(
     seat: Seat,
     { topicId, group }: Joining,
     waitMs: number,
   ): (MemberAssignment & { readonly committed: readonly number[] }) | undefined {
     const topic = this.#replica.state.byId(topicId);
-    const share = topic && this.#coordinator.share(seat, topic.partitions, this.#nowMs, waitMs);
-    if (share === undefined) return undefined;
+    const assignment =
+      topic && this.#coordinator.assignment(seat, topic.partitions, this.#nowMs, waitMs);
+    if (assignment === undefined) return undefined;
     const name = encodeText(group);
-    const committed = share.partitions.map((partition) => {
+    const committed = assignment.partitions.map((partition) => {
       const offset = this.#commits.committed(topicId, partition, name);
       if (offset >= 0) this.#rounds.used(topicId, partition, name);
       return offset;
     });
-    return { ...share, committed };
+    return { ...assignment, committed };
   }
 
   /**
-   * Resolves when the last `share` of a group is certain; undefined if it need not be, because no later leader accepts its page.
+   * Resolves when the last `assignment` of a group is certain; undefined if it need not be, because no later leader accepts its page.
    * A page could otherwise follow a commit that is lost, or come from a deposed leader and repeat committed records.
    */
   confirm(place: GroupAddress): Promise<Result<undefined, Refusal>> | undefined {
@@ -331,7 +332,7 @@ export class GroupMembers {
           }),
         );
     return Array.from(this.#coordinator.membersOf(topicId, group).values(), (member) => ({
-      ...shareOf(member),
+      ...assignmentOf(member),
       member: member.name,
       sessionMs: member.sessionMs,
       leftMs: leftUntil(member.deadlineMs),

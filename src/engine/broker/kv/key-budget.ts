@@ -164,12 +164,15 @@ export class KeyBudget {
    */
   release(isInUse: (namespace: Namespace) => boolean): void {
     const free = Math.max(0, this.#shared.bytes.max - this.#keyBytes);
-    const roomBytes = Math.min(this.#shareBytes, free);
-    const keptMax = Math.min(this.#tuning.tombstonesMin, roomBytes / 2 / EMPTY_NAMESPACE_BYTES);
+    const remnantBytesMax = Math.min(this.#shareBytes, free);
+    const keptMax = Math.min(
+      this.#tuning.tombstonesMin,
+      remnantBytesMax / 2 / EMPTY_NAMESPACE_BYTES,
+    );
     if (this.#replica.state.featureLevel >= FEATURE.namespaceRemoval)
       this.#removeEmpty(keptMax, isInUse);
     const kept = Math.min(this.#emptyCount, keptMax);
-    this.#forgetTombstones(roomBytes - kept * EMPTY_NAMESPACE_BYTES);
+    this.#forgetTombstones(remnantBytesMax - kept * EMPTY_NAMESPACE_BYTES);
   }
 
   #removeEmpty(keptMax: number, isInUse: (namespace: Namespace) => boolean): void {

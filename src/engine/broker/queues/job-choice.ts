@@ -8,7 +8,8 @@
 // 1. It moves the tracked jobs whose time has come into their line.
 // 2. It takes jobs from the line whose turn it is, and fills the request from the other.
 // 3. It sets aside each job that cannot be leased, and starts what that job needs: it opens a
-//    backlog, settles a job without a record as lost, or dead-letters one without attempts.
+//    backlog, settles a job as lost if its record is deleted, or dead-letters one that has no
+//    attempts left.
 // 4. If the queue has nothing else to do, it may lease a record that is still in the open entry.
 //
 // The choice never waits. If it needs a read, it ends, and the returned `Stop` tells the caller

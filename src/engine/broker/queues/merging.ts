@@ -6,13 +6,14 @@
 //
 // 1. Track the unread jobs in a window after the job (`trackBelow`). Jobs that are written while
 //    the request waits do not count, or a busy topic would never get a lease.
-// 2. Track the jobs that the head of the key's backlog only counts (`reading`).
+// 2. Track the key's later jobs that so far exist only as a count, `followers` (`reading`).
 // 3. Read the records of the due jobs that share the hash, to compare whole keys (`reading`).
 // 4. Name the job with the highest offset as the `survivor`, and the others as `merged`.
 //
 // For example, if offsets 3, 5 and 9 have one key, 9 is leased, and `job-choice.ts` settles 3 and 5
-// in the same log entry. A job is never merged if it is redriven, cancelled, unreadable, or changed
-// by an unapplied entry. Merging less is always safe, because the remaining jobs just run.
+// in the same log entry. A job is never merged if it is redriven, cancelled, unreadable, out of
+// attempts, excluded by `coalesceHeader`, or changed by an unapplied entry. Merging less is always
+// safe, because the remaining jobs just run.
 
 import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
@@ -96,7 +97,8 @@ export class Merging {
     const { partition, keyHash } = first;
     const alone = { survivor: first, merged: [] };
     if (first.isRedriven) return alone;
-    // A due job further on shares the window of the fresh ones. With its own, each retry could track one more.
+    // A due job beyond the first fresh one uses that one's window. Otherwise each retry could track
+    // another window of jobs.
     const offset = Math.min(first.offset, queue.tracked.firstFreshOffset(partition));
     const window = windowOf(topic, this.#tuning);
     // A job that became due during the search must see what was written before that.
@@ -106,7 +108,7 @@ export class Merging {
     const isBehind = queue.nextOf(partition) < Math.min(end, offset + window);
     if (isBehind && changes.capacityAheadFor(queue) > queueStepJobsMax)
       return { trackBelow: Math.min(end, mergeWindowEnd(topic, offset, this.#tuning)) };
-    // One entry must take them all.
+    // All jobs of a merge must fit into one log entry.
     const max = Math.min(queueChainMax, replica.log.writeBytesMax / (8 * MESSAGE_HELD_BYTES));
     const chain = queue.tracked.ofKey(partition, keyHash, Math.max(2, max));
     const head = chain.find(({ followers }) => followers !== undefined);

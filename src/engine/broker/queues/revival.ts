@@ -1,4 +1,8 @@
 // Gives the job of one dead letter back to the queue in which it died, and to no other reader of its topic.
+//
+// `revive` skips the letter if the queue still has its job, or has cancelled it. If the topic still
+// has the original record, the queue tracks that again. Otherwise a copy is appended, with headers
+// that address it to this queue. The job and the redrive's progress share one log entry.
 
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";

@@ -4,7 +4,7 @@
 // Each tick has a budget of work, which the topics with due schedules share equally. For each due
 // schedule, `#fire` takes these steps:
 //
-// 1. It removes the stored row if that has no record to fire.
+// 1. It removes the row if the schedule has ended, and so has no record.
 // 2. If the topic or the node refuses the record, it notes the refusal for `refusedIn`. The
 //    schedule is tried again after `firingAgainMs`.
 // 3. `#step` computes the due times. After an outage, a schedule with `missed: "all"` fires each
@@ -40,7 +40,7 @@ export interface RefusedFiring {
 
 /** Writes the records of due schedules. */
 export class Firings {
-  /** Since the start of the node: records written, times that a schedule passed over due times, and refused attempts. */
+  /** Since the start of the node: records written, firings that skipped missed times, and refused attempts. */
   readonly counts = { fired: 0, skips: 0, refusals: 0 };
   readonly #replica: Replica;
   readonly #schedules: Schedules;
@@ -66,7 +66,7 @@ export class Firings {
     this.#tuning = tuning;
   }
 
-  /** A firing that a topic is refusing. */
+  /** The topic's last refused firing, if it is recent and this node leads. */
   refusedIn(topic: Topic): RefusedFiring | undefined {
     const { isLeading, time } = this.#replica;
     const refused = isLeading ? this.#refused.get(topic) : undefined;

@@ -3,6 +3,9 @@
 // log. If it cannot tell which of two copies is the original, it contests the folder, and neither
 // deletes anything until an operator names one.
 //
+// A claim is a random name that each leader commits to its log and then uploads. An heir is a
+// restored cluster that has taken the folder over. `../DESIGN.md` has the other terms.
+//
 // A check of the folder lists its marker objects and its newest log objects.
 //
 // - `first` begins a term. It commits a claim, compares the end of the backup with the log, uploads
@@ -237,7 +240,7 @@ export class Guard {
   }
 
   /**
-   * Fences this copy for good, because the signs of the other may go.
+   * Fences this copy permanently, because the other copy's markers may be deleted later.
    * @param mayBeOriginal False: the other has gone on from their common past without a restart, or an operator has named it.
    */
   async #diverge(mayBeOriginal: boolean): Promise<never> {

@@ -18,7 +18,7 @@ import type {
 } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import { sourceOf, WALK_BYTES } from "../reclaim/archive-jobs.ts";
-import { type LiveSize, shareOf } from "../reclaim/live-size.ts";
+import { type LiveSize, liveSizeOf } from "../reclaim/live-size.ts";
 import { stretchesOf } from "../reclaim/stretches.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { FilterSpec, PartitionSpec } from "./filter-spec.ts";
@@ -295,7 +295,7 @@ export class KeyPass {
       removed += filtered.removed;
       isForced ||= filtered.isForced;
     }
-    const others = shareOf(
+    const others = liveSizeOf(
       file,
       (key) => (partitions.has(key) ? Infinity : floorOf(key)),
       this.#options.isSorted(),

@@ -1,4 +1,4 @@
-// Turns the plan of a file into the entries of its archive, piece by piece. It runs on the thread of the jobs.
+// Turns the plan of a file into the entries of its archive, fragment by fragment. It runs on the thread of the jobs.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
@@ -26,7 +26,7 @@ export interface Fragment {
   readonly form: ArchiveForm;
 }
 
-/** Divides a plan into pieces, and takes samples in its order and in that of time. The result names each by its place in `all`. */
+/** Divides a plan into fragments, and takes samples in its order and in that of time. The result names each by its place in `all`. */
 export function layOutPlan(
   chunks: Float64Array,
   { form, blockBytes, pieceBytes, sampleBytes }: LayOutJob,
@@ -53,7 +53,7 @@ export function layOutPlan(
   };
 }
 
-/** Encodes a piece. Throws `FileError` or `DamagedRecords` if its source is damaged. */
+/** Encodes a fragment. Throws `FileError` or `DamagedRecords` if its source is damaged. */
 export function encodeFragment(
   files: ReadableFiles,
   source: ArchiveSource,

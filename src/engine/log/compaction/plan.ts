@@ -1,11 +1,11 @@
 // The plan of the file that compaction by key is working on: a list of its chunks, `CHUNK_FIELDS` numbers each. A file of small
-// records has half a million chunks, so the plan stays on the thread of the jobs. The pass knows only the numbers of its pieces.
+// records has half a million chunks, so the plan stays on the thread of the jobs. The pass knows only the numbers of its fragments.
 //
-//   plan_keys      lists the chunks of the compacted partitions, in pieces
-//   map_keys       notes the keys of a piece in the key map; or
-//   sift_chunks    finds out what remains of a piece, for one piece after the other
+//   plan_keys      lists the chunks of the compacted partitions, in fragments
+//   map_keys       notes the keys of a fragment in the key map; or
+//   filter_chunks  finds out what remains of a fragment, for one fragment after the other
 //   plan_others    adds the chunks of all other partitions, if the file is worth a rewrite
-//   lay_out_plan   divides the result into the pieces that the rewriter's jobs write
+//   lay_out_plan   divides the result into the ranges that the rewriter's jobs write
 //   drop_plan      frees all of it
 
 import { assert } from "../../../base/lib/assert.ts";
@@ -36,7 +36,7 @@ interface Plan {
   readonly source: ArchiveSource;
   /** The chunks of the compacted partitions. */
   own: readonly Float64Array[];
-  /** What remains of the pieces that are filtered. A hole at their end may yet join the next chunk. */
+  /** What remains of the fragments that are filtered. A hole at their end may yet join the next chunk. */
   filtered: Float64Array[];
   hole: Float64Array;
   remains: Remains;
@@ -97,7 +97,7 @@ export function runPlan(directory: Files, files: ReadableFiles, job: PlanJob): J
   return { filtered: { ...found, remains: withChunks(plan.remains, plan.hole) } };
 }
 
-/** The entries of a piece that `lay_out_plan` has returned. Throws `FileError` if the plan's file is damaged. */
+/** The entries of a fragment that `lay_out_plan` has returned. Throws `FileError` if the plan's file is damaged. */
 export function readPiece(directory: Files, files: ReadableFiles, number: number): Uint8Array {
   const { source, whole, pieces } = planOf(directory);
   const piece = pieces[number];

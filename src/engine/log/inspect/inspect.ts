@@ -47,7 +47,7 @@ import {
 } from "../format/small-files.ts";
 import { missingFiles } from "../format/unsealed.ts";
 import { chainBefore, openArchive } from "../live-segment.ts";
-import { type LiveSize, shareOf } from "../reclaim/live-size.ts";
+import { type LiveSize, liveSizeOf } from "../reclaim/live-size.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { refuseMixed } from "../recovery/own-folder.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
@@ -414,4 +414,8 @@ const shareIn = (
   validBytes: number,
   floorOf: (key: number) => number,
 ): LiveSize =>
-  shareOf(openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index), floorOf, true);
+  liveSizeOf(
+    openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index),
+    floorOf,
+    true,
+  );

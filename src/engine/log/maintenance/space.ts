@@ -118,7 +118,7 @@ export class DiskSpace {
   }
 
   /**
-   * The size that `grant` should get: the margin, which has two manifests, and as much to work in. With a large state it also has
+   * The size of the ballast file (`room` on disk): the margin, which has two manifests, and as much to work in. With a large state it also has
    * the segment that must follow the one with the deletions of keys. It never fills the disk.
    */
   get #ballastBytes(): number {

@@ -30,7 +30,7 @@ export interface LiveSize {
 }
 
 /** Computes the size of the live records in one segment or archive. @param isSorted Whether a new archive has sorted entries. */
-export function shareOf(
+export function liveSizeOf(
   segment: LiveSegment,
   floorOf: Floors["floorOf"],
   isSorted: boolean,

@@ -28,7 +28,7 @@ import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { NoSpace } from "../maintenance/space.ts";
 import { READ_COST, type Task, TaskRunner } from "../maintenance/task-runner.ts";
 import type { Purpose } from "./archive-sizes.ts";
-import { deadShareMin, type Floors, LiveSizes, shareOf } from "./live-size.ts";
+import { deadShareMin, type Floors, LiveSizes, liveSizeOf } from "./live-size.ts";
 import { Purge } from "./purge.ts";
 import { type LogDependencies, Outgrown, type Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
@@ -114,7 +114,7 @@ export class Reclaimer {
 
   /** A file's expected sizes after reclaiming with these start offsets, if nothing retains it. */
   resting(file: LiveSegment, floorOf: Floors["floorOf"]): Sizes {
-    const { keptBytes } = shareOf(file, floorOf, this.#options.rewriter.isSorted);
+    const { keptBytes } = liveSizeOf(file, floorOf, this.#options.rewriter.isSorted);
     const plainBytes = this.#isWorthIt(file, keptBytes) ? keptBytes : file.position;
     return { plainBytes, disk: diskBytesOf(file).times(plainBytes / file.position) };
   }
@@ -224,7 +224,7 @@ export class Reclaimer {
         // An index that is not derived again yet may be that of a placeholder, whose entries say nothing.
         file.index instanceof IndexFile &&
         this.#liveSizes.of(file).keptBytes === 0 &&
-        shareOf(file, floors.floorOf, false).keptBytes === 0,
+        liveSizeOf(file, floors.floorOf, false).keptBytes === 0,
     );
     if (dead.length > 0) return this.#drop(dead);
     const mayRewrite = (file: LiveSegment): boolean =>

@@ -1,4 +1,4 @@
-// Writes every file that replaces others. The callers choose the files and the records, and this
+// Rewrites sealed segments and archives. The callers choose the files and the records, and this
 // file writes them to an archive, compressed if that saves space.
 //
 // There are three purposes. `reclaim` drops deleted records, `sort` orders a segment by partition,
@@ -76,7 +76,7 @@ export class Rewriter {
   compresses = false;
   /** Whether new archives have sorted entries. */
   isSorted = false;
-  /** Whether they may be in the order of time. */
+  /** Whether archives may keep records in the order of time. */
   mayKeepTime = false;
   /** Memory of the window of a new archive, or of the sources that are kept decompressed. */
   memoryBytes = 0;
@@ -128,7 +128,7 @@ export class Rewriter {
     return isDue && isSound && this.#isListed(file) && this.wouldFree(file);
   }
 
-  /** Whether the base has the state changes of a file. That ends if a damaged base is given up. */
+  /** Whether the state snapshot includes a file's state changes. False again if a damaged snapshot is discarded. */
   isCovered({ chain }: LiveSegment): boolean {
     return chain.index <= (this.#deps.manifest.current.base?.lastIndex ?? 0);
   }

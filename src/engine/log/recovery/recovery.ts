@@ -532,7 +532,8 @@ class Recovery {
     const torn = tail.live.pop();
     assert(torn !== undefined, "A fault must belong to a segment");
     const name = fileName(torn.sequence, "log");
-    // A member may drop its cluster's folder for room. A node alone has the only copy.
+    // A cluster member may later delete these quarantined files to free space. A single node must
+    // keep them, as the only copy.
     const folder = this.#decidesAlone ? undefined : this.#meta.clusterId;
     if (!isDamaged)
       this.#options.report("torn_tail_cut", {

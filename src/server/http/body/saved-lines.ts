@@ -1,5 +1,5 @@
 // Reads the body of `produce-ndjson` as people save such files, and warns about what is legal but probably a mistake. A clean
-// body costs one check for UTF-8 and a check of its first line.
+// body costs one UTF-8 validation and an inspection of its first line.
 
 import { isUtf8 } from "node:buffer";
 import { OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";

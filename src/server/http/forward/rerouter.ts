@@ -4,14 +4,14 @@
 // election, it can wait for the next leader. `send` returns undefined if the refusal itself is the
 // answer, such as a redirect. Otherwise it reads the body, and `#write` repeats these steps:
 //
-// 1. Hold the write while the leader changes. It counts against the memory for requests meanwhile.
+// 1. Pause the write while the leader changes. It counts against the memory for requests meanwhile.
 // 2. If this node leads now, return an equal request, which the caller serves.
 // 3. If no leader is known, or the client takes redirects, return the refusal.
 // 4. Forward the write. If that node has not taken it, wait up to `NEWS_MS` to learn of another
 //    leader, and begin again. The same leader is not tried twice in a row.
 //
 // All attempts share one deadline, and a repeated request carries only the time that is left.
-// Reads, and writes of several entries (`steps`), are forwarded at most once and never held.
+// Reads, and writes of several entries (`steps`), are forwarded at most once and never paused.
 
 import type { Config } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
@@ -26,14 +26,14 @@ import { targetOf } from "../target.ts";
 import { askedMs, type Forwarder, leaderUrlOf } from "./forwarder.ts";
 import { PausedWrites } from "./paused-writes.ts";
 
-/** What a held write counts besides its body, for its headers and objects. */
-const HELD_BYTES = 4096;
+/** What a paused write counts besides its body, for its headers and objects. */
+const PAUSED_BYTES = 4096;
 /** After the leader has not taken a forwarded write, this node may need so long to learn that there is another. */
 const NEWS_MS = 500;
-/** `timeout_ms=0` is no time limit, but a write concern. */
+/** Matches a positive `timeout_ms`. The value 0 selects a write concern, so it must stay. */
 const TIMEOUT = /(?<=[?&]timeout_ms=)[1-9]\d*(?=&|$)/;
 
-/** `steps`: a write of several entries, some of which may be stored. It is not held. */
+/** `steps`: a write of several entries, some of which may be stored. It is not paused. */
 export type RequestKind = "read" | "write" | "steps";
 
 /** The reply; or, if this node leads now, an equal request with an unread body, for the caller to serve. */
@@ -51,15 +51,15 @@ interface RerouteServices extends BodyServices, Pick<ServingDependencies, "lifec
 export class Rerouter {
   readonly #config: Config;
   readonly #services: RerouteServices;
-  readonly #held: PausedWrites;
+  readonly #paused: PausedWrites;
   readonly #bodies = new WeakMap<Request, Uint8Array>();
-  /** Of the requests that are served again: a second change of leader gives them no more time. */
+  /** The deadlines of repeated requests, so that a second change of leader does not extend them. */
   readonly #deadlines = new WeakMap<Request, number>();
 
   constructor(config: Config, services: RerouteServices) {
     this.#config = config;
     this.#services = services;
-    this.#held = new PausedWrites(services.alarms, services.broker);
+    this.#paused = new PausedWrites(services.alarms, services.broker);
   }
 
   /** Keeps the decompressed body of a request that has been read, for as long as the request exists. */
@@ -79,8 +79,8 @@ export class Rerouter {
     const isRedirect = leaderUrlOf(refusal) !== undefined;
     // A refusal that has crossed threads may be older than the new leader.
     const isStale = !isRedirect && leaderUrlOf(broker().writeGate()) !== undefined;
-    const isHeld = kind === "write" && (isStale || broker().leaderChange.isUnderWay);
-    if (!isHeld && !(isRedirect && forwarder.takes(request))) return undefined;
+    const isPaused = kind === "write" && (isStale || broker().leaderChange.isUnderWay);
+    if (!isPaused && !(isRedirect && forwarder.takes(request))) return undefined;
     return this.#send(refusal, request, kind, leftMs);
   }
 
@@ -127,9 +127,9 @@ export class Rerouter {
     let isLate = false;
     for (;;) {
       while (mustWait()) {
-        if (!account.reserve(HELD_BYTES)) return errors.reply(LEADER_CHANGED, request);
-        await this.#held.hold(mustWait);
-        account.release(HELD_BYTES);
+        if (!account.reserve(PAUSED_BYTES)) return errors.reply(LEADER_CHANGED, request);
+        await this.#paused.hold(mustWait);
+        account.release(PAUSED_BYTES);
         isLate = true;
         if (request.signal.aborted) return errors.reply(LEADER_CHANGED, request);
       }

@@ -190,7 +190,7 @@ class Lines {
   }
 
   /**
-   * Whether a line is one event, be it valid or not. This spares the usual line a check of each of its bytes: it is enclosed
+   * Whether a line is one event, be it valid or not. The usual line needs no scan of each byte: it is enclosed
    * in braces, no object in it follows another, it has too few brackets to be too deep, and the next line does not continue it.
    */
   #isOneEvent(start: number, end: number): boolean {

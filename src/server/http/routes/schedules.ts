@@ -329,7 +329,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   });
 }
 
-/** Costs a check of each topic and a seek in those with schedules, however many schedules there are. */
+/** Visits each topic and seeks in those with schedules, however many schedules there are. */
 async function listAll(services: HttpServices, call: Call): Promise<Outcome> {
   const { request, grant } = call;
   const query = checkQuery(AllSchedulesQuery, request.url);

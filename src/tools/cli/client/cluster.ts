@@ -194,7 +194,10 @@ function memberOf(view: View, id: string): Member {
   throw new NotYet(noMember(view, id), isLeadersView(view) ? 0 : SETTLE_MS);
 }
 
-/** For the leader a member is ready within a thousand entries. Those can be gigabytes, for which writes would then wait. */
+/**
+ * The leader calls a member ready within 1,000 entries. Those can be gigabytes, so this also limits
+ * the lag in bytes.
+ */
 const isCaughtUp = ({ ready, lag_bytes: bytes, lag_entries: entries }: Member): boolean =>
   ready !== false &&
   (bytes === undefined ? (entries ?? 0) <= LAG_ENTRIES_MAX : bytes <= LAG_BYTES_MAX);

@@ -16,7 +16,7 @@ function begun(term = 1, lastTopicId = 0) {
   const join = (member: string, nowMs = 0, held?: number[]) =>
     coordinator.join({ topicId: 1, group: "g", member, sessionMs: SESSION_MS, held }, nowMs);
   const ask = (member: string, partitions: number, nowMs = 0, held?: number[]) =>
-    coordinator.share(join(member, nowMs, held), partitions, nowMs, 0) as MemberAssignment;
+    coordinator.assignment(join(member, nowMs, held), partitions, nowMs, 0) as MemberAssignment;
   return { coordinator, join, ask };
 }
 
@@ -90,11 +90,11 @@ test("a request that still waits gets nothing once its member has asked again or
   const { coordinator, join } = begun();
   const [old, next] = [join("a"), join("a")];
 
-  expect(coordinator.share(old, 2, 0, 0)).toBeUndefined();
-  expect(coordinator.share(next, 2, 0, 5000)?.partitions).toEqual([0, 1]);
+  expect(coordinator.assignment(old, 2, 0, 0)).toBeUndefined();
+  expect(coordinator.assignment(next, 2, 0, 5000)?.partitions).toEqual([0, 1]);
   coordinator.tick(4000);
   expect(coordinator.leave(1, "g", "a")).toBeTrue();
-  expect(coordinator.share(next, 2, 0, 0)).toBeUndefined();
+  expect(coordinator.assignment(next, 2, 0, 0)).toBeUndefined();
 });
 
 test("a new leader holds back what an unstored member of the last one may still have", () => {

@@ -66,7 +66,7 @@ test("a difference within the range of the rounds is a tie, in the full table an
   expect(renderPage(marked("headline", ""), results)).toContain(
     [
       "| Kafka client writes 1 KB, records/s | 1,950 | Kafka: 4,000 | loss |",
-      "| the same, records/s | 1,950 | Kafka with fsync: 2,000 | tie |",
+      "| Kafka client writes 1 KB, records/s | 1,950 | Kafka with fsync: 2,000 | tie |",
     ].join("\n"),
   );
   expect(renderPage(marked("headline", ""), results)).toContain(

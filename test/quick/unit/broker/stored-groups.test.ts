@@ -73,7 +73,7 @@ function form(waiter: Waiter, broker: Broker, id: string, fields?: Partial<JoinR
 /** Asks for a page as an HTTP member of the group `h`. */
 function ask({ groupMembers }: Broker, topicId: number, member: string) {
   const joining = { topicId, group: "h", member, sessionMs: SESSION_MS, held: [] };
-  const share = groupMembers.share(granted(groupMembers.join(joining)), joining, 0)!;
+  const share = groupMembers.assignment(granted(groupMembers.join(joining)), joining, 0)!;
   return { ...share, confirmed: groupMembers.confirm(joining)! };
 }
 

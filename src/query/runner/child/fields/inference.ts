@@ -134,7 +134,10 @@ function times(values: readonly Value[]): Typed | undefined {
 /** Why a column of text may not be what its reader takes it for. */
 function caveatOfText(filled: readonly Value[]): string | undefined {
   const step = Math.ceil(filled.length / JUDGED_MAX);
-  const judged = filled.filter((_, i) => i % step === 0);
+  const judged = Array.from(
+    { length: Math.ceil(filled.length / step) },
+    (_, i) => filled[i * step] as Value,
+  );
   const huge = filled.find((value) => typeof value === "bigint" && asNumber(value) === undefined);
   if (huge !== undefined) return `has integers beyond 2^63, such as ${huge}, so it is text`;
   const isUnclear = (value: Value): boolean => typeof value === "string" && isAmbiguousDate(value);
@@ -175,6 +178,9 @@ export function typed(values: readonly Value[], isReal = false): Typed {
   return (
     numbers(values, isReal) ??
     times(values) ??
-    text("text", caveatOfText(values.filter((value) => !isEmpty(value))))
+    text(
+      "text",
+      caveatOfText(values.some(isEmpty) ? values.filter((value) => !isEmpty(value)) : values),
+    )
   );
 }

@@ -23,6 +23,12 @@ const STRING_BYTES = 32;
 
 const decoder = new TextDecoder();
 
+/** Decodes a value. Only one that may begin with a byte order mark needs a view and the decoder. */
+const textOf = ({ bytes, start, end }: Part): string =>
+  bytes[start] === 0xef
+    ? decoder.decode(bytes.subarray(start, end))
+    : Buffer.prototype.utf8Slice.call(bytes, start, end);
+
 /** What the records have for one spelling of a field. */
 export type Found = Pick<Values, "hasFraction"> & { readonly all: readonly Value[] };
 
@@ -102,11 +108,12 @@ export class FieldValues {
   /** Takes the next row, whose value may be JSON. Undefined: it has none. */
   takeBytes(value: Part | undefined): void {
     if (value !== undefined && (this.#wanted.size > 0 || this.#isSampled)) {
-      const text = decoder.decode(value.bytes.subarray(value.start, value.end));
+      const text = textOf(value);
       try {
         this.#mayBeRounded = false;
         this.#visitRecord(JSON.parse(text));
-        if (this.#zeroFraction?.test(text)) this.#noteFractions(text, this.#zeroFraction);
+        if (text.includes(".0") && this.#zeroFraction?.test(text))
+          this.#noteFractions(text, this.#zeroFraction);
         if (this.#mayBeRounded) this.#visitRecord(parseExactJson(text));
       } catch {
         // A number that is out of range leaves the record with the values of the first reading.
@@ -169,7 +176,7 @@ export class FieldValues {
 
   /** @param depth How much further to go where nothing is wanted. */
   #visit(fields: object, parent: Path, depth: number): void {
-    for (const key of Object.keys(fields)) {
+    for (const key in fields) {
       const path = parent.children.get(key) ?? this.#add(parent, key);
       if (path.values === undefined && !path.leadsToWanted && depth === 0) continue;
       const value = (fields as Record<string, Value>)[key] as Value;

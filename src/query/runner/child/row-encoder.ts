@@ -58,6 +58,10 @@ export class RowEncoder {
     this.#addType(cell === null ? TYPE.null : this.#put(cell));
   }
 
+  addNulls(count: number): void {
+    for (let i = 0; i < count; i++) this.#types[this.#typeBytes++] = TYPE.null;
+  }
+
   /** Adds bytes as text where SQLite can hold them as such, and otherwise as a blob. */
   addContent(bytes: Uint8Array): void {
     this.#addType(this.#put(bytes) + Number(isUtf8(bytes) && !bytes.includes(0)));
@@ -128,11 +132,13 @@ export class RowEncoder {
 
   /** Returns the bytes of the text. */
   #putText(text: string): number {
-    const [body, at] = [this.#body, this.#bodyBytes];
+    const body = this.#body;
+    const at = this.#bodyBytes;
     let seen = text.length > SHORT_CHARS ? 128 : 0;
     for (let i = 0; i < text.length && seen < 128; i++) {
-      body[at + i] = text.charCodeAt(i);
-      seen |= text.charCodeAt(i);
+      const code = text.charCodeAt(i);
+      body[at + i] = code;
+      seen |= code;
     }
     const bytes = seen < 128 ? text.length : encoder.encodeInto(text, body.subarray(at)).written;
     this.#bodyBytes += bytes;

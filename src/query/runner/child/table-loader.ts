@@ -7,7 +7,7 @@ import { RecordCursor } from "../../../base/model/record.ts";
 import { hasConnectDecimals, type Value } from "../../operators/mod.ts";
 import { type PartitionSlice, slicesOf } from "../record-chunk.ts";
 import type { TableSource } from "../sql-request.ts";
-import { DatabaseImage, type RowRecord } from "./database-image.ts";
+import { DatabaseImage, type Part, type RowRecord } from "./database-image.ts";
 import type { FieldType } from "./fields/inference.ts";
 import { FieldValues } from "./fields/values.ts";
 import { HugeIntegers } from "./huge-integers.ts";
@@ -136,27 +136,31 @@ export class TableLoader {
       if (!this.#hasConnectDecimals && (this.#records % 64 === 1 || offset === to - 1))
         this.#hasConnectDecimals = hasConnectDecimals(slice.bytes.subarray(value.start, value.end));
       const row = this.#rowOf(cursor);
-      const add = (part: typeof value): void => {
-        if (rows.takesValue) this.hugeIntegers.collect(part.bytes, part.start, part.end);
-        const list = rows.isWide ? headerListTextOf(cursor) : undefined;
-        const name = rows.isTyped && !cursor.isNull ? this.#decoder?.valueType : undefined;
-        const type = name === undefined ? undefined : encodeText(name);
-        const headers = rows.takesHeaders ? headersOf(cursor) : undefined;
-        rows.addRow(slice.partition, offset, timeMs, row, part, headers, list, type);
-      };
       if (this.#decoder === undefined || cursor.isNull) {
         this.#fields.takeBytes(cursor.isNull ? undefined : value);
-        add(value);
+        this.#addRow(slice.partition, row, value);
         continue;
       }
       const bytes = slice.bytes.subarray(value.start, value.end);
       const addJson = (decoded: Value): void => {
         this.#fields.take(decoded);
         const text = encodeText(rows.takesValue ? writeForSql(decoded, this.#onRounded) : "");
-        add({ bytes: text, start: 0, end: text.length });
+        this.#addRow(slice.partition, row, { bytes: text, start: 0, end: text.length });
       };
       this.#decoder.decode(bytes, { partition: slice.partition, offset, cursor }, addJson, addJson);
     }
+  }
+
+  /** Adds the record at the cursor, with this key and value. */
+  #addRow(partition: number, row: RowRecord, value: Part): void {
+    const cursor = this.#cursor;
+    const rows = this.#rows;
+    if (rows.takesValue) this.hugeIntegers.collect(value.bytes, value.start, value.end);
+    const list = rows.isWide ? headerListTextOf(cursor) : undefined;
+    const name = rows.isTyped && !cursor.isNull ? this.#decoder?.valueType : undefined;
+    const type = name === undefined ? undefined : encodeText(name);
+    const headers = rows.takesHeaders ? headersOf(cursor) : undefined;
+    rows.addRow(partition, cursor.offset, cursor.timestampMs, row, value, headers, list, type);
   }
 
   /** The record at the cursor with its key decoded: a string as it is, so that it equals a plain key, and anything else as JSON. */

@@ -77,7 +77,7 @@ export class KeptRows implements RowSink {
   readonly begin = (row: RowEncoder): void => {
     const [first] = this.#buffers;
     if (first === undefined) {
-      for (const _ of this.#reads) row.add(null);
+      row.addNulls(this.#reads.length);
       return;
     }
     this.#at = row.resume(first.bytes, this.#at);

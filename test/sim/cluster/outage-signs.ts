@@ -30,7 +30,10 @@ export class OutageSigns {
     const waitedMs = nowMs - (this.#committedMs[index - 1] ?? nowMs);
     const gapMs = Math.max(waitedMs, timestampMs - before.timestampMs);
     // The log's clock may run twice as fast, and the leader may have waited for two writes.
-    if (term > before.term || gapMs >= this.#outageMs / 4) this.#signMs = this.#newest.timestampMs;
+    const isSign = term > before.term || gapMs >= this.#outageMs / 4;
+    // A leader goes on writing while its commit stalls, so the outage includes the entries of that time.
+    const stallEndMs = index > before.index ? before.timestampMs + waitedMs : 0;
+    if (isSign) this.#signMs = Math.max(this.#signMs, this.#newest.timestampMs, stallEndMs);
     // Entries of the same moment were written before the leader knew that the outage had ended.
     if (this.#newest.timestampMs <= this.#signMs + 10) this.lastIndex = this.#newest.index;
   }

@@ -10,7 +10,8 @@
 //    (`#headroomOf`).
 // 3. It converts the grant into the table's own unit, as `Allowance.max`.
 //
-// In a full pool a grant stays as it is, so a table can replace what it loses, and evicts nothing
+// When the pool becomes full, each grant is cut to what its table has, unless the table has extra
+// headroom. After that it stays as it is, so a table can replace what it loses, and evicts nothing
 // because another has grown. Only idempotency keys give way. Each table also has a guaranteed
 // minimum. The pool itself refuses nothing: the leader's tables do, by their allowance.
 // `server/serving/DESIGN.md` has the design.
@@ -53,7 +54,7 @@ const TENANT_UNITS: Readonly<Record<string, number>> = {
   dead_jobs: Infinity,
 };
 
-/** The pool of a node whose process alone takes most of the memory. */
+/** The smallest pool, as a fraction of the memory. It applies when the process and the margin would leave less. */
 const POOL_PART_MIN = 1 / 8;
 const FILLING_PART = 0.75;
 const BUFFER_PART = 1 / 8;
@@ -83,7 +84,10 @@ export interface PooledTable {
   readonly isRolling?: boolean;
   /** The amount in use. It must take constant time. What `parts` leaves out, such as unapplied entries, counts for whoever asks. */
   total(): number;
-  /** The memory of `total`, if large items can take the place of small ones. */
+  /**
+   * The bytes that `total` takes, for a table whose items vary in size. Without it, each item
+   * counts with a fixed size.
+   */
   bytes?(): number;
 }
 
@@ -116,7 +120,7 @@ export class MemoryPool {
   readonly size: PoolSize;
   /** The bytes of all owners at the last check. */
   usedBytes = 0;
-  /** What the process takes beyond its owners' counts, without passing garbage. */
+  /** The measured memory of the process beyond what its owners count, not including short-lived garbage. */
   measuredBytes = 0;
   /**
    * The part of `usedBytes` for waiting readers, members and open transactions, and the part of
@@ -176,7 +180,10 @@ export class MemoryPool {
     return this.usedBytes + (KEYS_LEAVE_UNITS + 1) * this.#unitBytes >= this.fullBytes;
   }
 
-  /** What the state leaves to requests, buffers and background work. They may borrow the room for warming up. */
+  /**
+   * What the state leaves to requests, buffers and background work. It includes what is set aside
+   * for the process but not used yet.
+   */
   get #spareBytes(): number {
     const { isEnforced, limitBytes, marginBytes } = this.size;
     if (!isEnforced) return Infinity;
@@ -246,7 +253,8 @@ export class MemoryPool {
     const total = table.total();
     const hasBytes = (total > 0 && table.bytes?.()) || total * itemBytes;
     const headroomBytes = this.#headroomOf(member, total, freeBytes);
-    // Without room, a grant stays. So a table can replace what it loses, and evicts nothing for another owner.
+    // Without headroom, a grant is cut to what the table has plus the free bytes, and stays once
+    // the pool is full. So a table can replace what it loses, and evicts nothing for another owner.
     if (headroomBytes > 0 || isNewLeader)
       member.grantedBytes = hasBytes + Math.max(0, headroomBytes);
     else if (table.name === "idempotency_keys" && this.wantedBytes > 0)

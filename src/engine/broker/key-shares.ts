@@ -14,6 +14,12 @@
 //
 // A renewal keeps the key's time, so it never delays the expiry. Keys younger than `youngKeysMs`
 // are not evicted to make space for other tables.
+//
+// There are three limits: the configured one (`settings.wanted`), the applied one that all nodes
+// evict by (`state.idempotencyKeysMax`), and the one that the leader is about to log (`#nextMax`).
+// `tick` asks how many keys fit into memory (`#allowed`), and sets `#nextMax` unless the applied
+// limit is close enough (`#fittingMax`). `#protect` then works by the lower of the applied and the
+// next limit. The new limit is proposed only when that scan has finished.
 
 import { newRemembered, putRemembered } from "../../base/model/command-codec.ts";
 import { ALL_TOPICS } from "../../base/model/scopes.ts";
@@ -186,6 +192,7 @@ export class KeyShares implements KeyGuard {
     owners?.follow(checksMax);
     const { keys, idempotencyTtlMs } = replica.state;
     const idempotencyKeysMax = this.#keysMax;
+    // So many of the oldest keys are close to eviction: those beyond the limit, and a fraction of the limit.
     const soon =
       keys.size + coming - idempotencyKeysMax + idempotencyKeysMax / tuning.leavingKeysShare;
     if (soon + this.#underWay.weight < 1 || !replica.isLeading || replica.log.isFull) return true;

@@ -12,7 +12,10 @@ export interface Hold {
   readonly index: number;
   /** The member, for a follower or a transfer. */
   readonly nodeId?: string;
-  /** Set for a member that has been absent for too long, and for a bucket of which the leader says nothing. Only sorting still waits for it. */
+  /**
+   * Only sorting waits for such a hold. Every member has one besides its ordinary hold, and so has
+   * a bucket of which the leader says nothing.
+   */
   readonly isExpired?: boolean;
 }
 

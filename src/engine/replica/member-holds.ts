@@ -1,5 +1,13 @@
-// Holds the entries that other members lack, so that a short absence or a long copy does not end in another copy. Every node
-// does so, because each can be the leader when a member returns.
+// Keeps the log entries that other members still lack, so that a short absence or a long snapshot
+// transfer does not end in another transfer. Every node does so, because each can be the leader
+// when a member returns. A hold names the first entry that must not be reclaimed.
+//
+// `#holds` yields up to two holds for each other member:
+//
+// 1. One marked `isExpired`, which only sorting respects. Every member gets it, present or not.
+// 2. One that reclaiming respects too, if the member is connected or was within `absenceMsMax`.
+//    During a transfer (a copy) it begins after the snapshot. Otherwise it begins after the member's
+//    reported position, or at Raft's `nextIndex` if that is lower and still in the log.
 
 import type { Hold } from "../log/mod.ts";
 import type { Consensus } from "./consensus.ts";

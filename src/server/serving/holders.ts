@@ -1,4 +1,13 @@
-// The rights of configured tokens, of users, and of the short-lived tokens that they make. ADR 24 has the rule of their scopes.
+// Computes the `Rights` of a configured token or user (a holder), and of the short-lived tokens that
+// it makes. Besides the allowed topics, rights have a `scope`, which is the caller's tenant, and a
+// `keyPrefix`, which separates its idempotency keys from those of others.
+//
+// - A token's scope and prefix follow from its topic patterns.
+// - A user's scope follows from the topics to which it has `write` or `full` access. If it has
+//   none, it gets a scope of its own. Its prefix always follows from its name.
+// - A short-lived token never exceeds its maker's rights. It gets the scope of its patterns if it
+//   has `write` access, or `read` access from a maker that is not a user. Any other gets the maker's
+//   guest scope. ADR 24 has the reasons.
 
 import { createHash } from "node:crypto";
 import type { Holder, Token } from "../../base/config/mod.ts";
@@ -9,7 +18,10 @@ import type { SignedGrant } from "./signed-tokens.ts";
 
 const digestOf = (text: string): string => createHash("sha256").update(text).digest("base64url");
 
-/** Names some topics in stored idempotency keys. Several patterns give a digest, which keeps the keys short. */
+/**
+ * The prefix of the idempotency keys of a token with these topic patterns. Several patterns give a
+ * digest, which keeps the keys short.
+ */
 function keyPrefixOf(patterns: Patterns): string {
   const prefixes = patterns.map((pattern) => pattern.replace(/\*$/, "")).sort();
   return prefixes.length === 1 ? `${prefixes[0]}\0` : `+${digestOf(prefixes.join("+"))}\0`;
@@ -34,7 +46,10 @@ export function rightsOf(holder: Holder): Rights {
   return { user: name, topics, groups, scope, keyPrefix: `${ownScope(name)}\0` };
 }
 
-/** The scope of a maker's short-lived tokens that own no topics. It is not the maker's, whose producers they could fence. */
+/**
+ * The scope of a maker's short-lived tokens that own no topics. In the maker's own scope, they
+ * could fence its producers.
+ */
 export const guestScopeOf = ({ user, scope }: Rights): Scope =>
   ownScope(`~${user ?? `#${digestOf(scope).slice(0, 12)}`}`);
 

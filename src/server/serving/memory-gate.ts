@@ -21,9 +21,9 @@ import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Shares } from "../../base/model/shares.ts";
 
-/** Work on no more bytes does not ask. */
+/** Work on at most this many bytes bypasses the gate. */
 export const LARGE_BYTES = 65_536;
-/** A step that needs no more always has headroom: it takes less than it may free. */
+/** A step of at most this size is never refused for lack of headroom, because it may free more than it takes. */
 export const SLIGHT_BYTES = 1_048_576;
 /** The steps of one class that run at once with much headroom. They share one thread, so more would only wait with their memory. */
 const CLASS_STEPS_MAX = 16;
@@ -38,7 +38,10 @@ const CLASS_WAITING_MAX = 10_000;
 const PATIENCE_MS = 2000;
 const POLL_MS = 20;
 
-/** The places in the shared memory. Each thread has one of its own from `held` on. */
+/**
+ * Indexes into the shared array. From `held` on, each thread has one slot for the estimates of its
+ * running steps.
+ */
 const AT = { lasting: 0, queries: 1, held: 2 };
 
 /** One piece of large work, from its request to its `end`. */
@@ -77,7 +80,10 @@ export class MemoryGate {
   readonly counts = { begun: 0, delayed: 0, refused: 0 };
   /** Ends the query processes whose memory a step needs. On other threads, the main thread's timer does that. */
   makeRoom = (): void => undefined;
-  /** What this thread's steps are about to take. A usual estimate is a guess, which most steps never need, and does not count. */
+  /**
+   * The sum of the estimates of this thread's running steps. Those up to `usualBytes` are left out,
+   * because that value is a guess that most steps never reach.
+   */
   promisedBytes = 0;
   /** The private memory of the process. */
   measure = privateBytesReader();

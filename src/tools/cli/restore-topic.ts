@@ -27,7 +27,10 @@ import type { Given } from "./parse.ts";
 import type { Output } from "./terminal.ts";
 import { tokenOf } from "./token.ts";
 
-/** Maximum bytes of keys and values in one transaction of a topic restore. A larger record is sent alone, without base64. */
+/**
+ * Maximum bytes of keys, values and headers in one transaction of a topic restore. A larger record
+ * is sent alone: as a plain body if its key and headers fit the head of a request.
+ */
 const BATCH_BYTES = 256 << 10;
 /** Maximum headers in one transaction: a JSON body has a limited number of items. */
 const BATCH_HEADERS = 5000;

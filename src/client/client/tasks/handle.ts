@@ -51,7 +51,10 @@ export interface TaskHandle<Result = unknown> {
   progress<T = unknown>(): Promise<T | undefined>;
   /** Waits for the end, by default without a limit. Rejects with `task_failed`, `cancelled`, `result_unavailable` or `timed_out`. */
   result(options?: CallOptions): Promise<Result>;
-  /** Drops the task, or tells its handler. With an id, it takes all sends of its priority that have not ended. Resolves to whether there was any. */
+  /**
+   * Discards the task if it waits, and signals its handler if it runs. With an id, it cancels all
+   * unfinished sends of that id and priority. Resolves to whether there was any.
+   */
   cancel(): Promise<boolean>;
   toString(): string;
   toJSON(): string;
@@ -114,7 +117,10 @@ export class Handle<Result> implements TaskHandle<Result> {
     return status;
   }
 
-  /** Whether the first outcome at or after this send is its own, as far as anything tells. */
+  /**
+   * Whether the first outcome at or after this send counts for it: it is the send's own, that of a
+   * cancellation that included it, or that of a later send that ran in its place.
+   */
   #isOwn(at: number, outcome: Outcome): boolean {
     const { offset } = this.#send;
     const { from, begun } = outcome.error ? outcome : {};

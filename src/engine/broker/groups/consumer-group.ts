@@ -178,7 +178,10 @@ export class ConsumerGroup {
     return this.#roster.fits(partitions) ? this.#roster.free(partitions) : NO_PARTITIONS;
   }
 
-  /** The group as a classic one, once it has no other members and all are in one epoch. It begins with a rebalance. */
+  /**
+   * The group as a classic one; undefined until all members are classic, know their assignments,
+   * and are in the group's epoch. It begins with a rebalance.
+   */
   classicImage(): GroupImage | undefined {
     const members = this.#roster.all();
     if (!members.every(({ statement, isTold }) => statement.classic && isTold)) return undefined;

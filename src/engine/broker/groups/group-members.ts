@@ -1,5 +1,16 @@
-// Connects the coordinator to the leader: its term, its clock, its topics and its log. A group in a
-// topic has members that use HTTP or members that use Kafka's protocol, never both: each kind assigns partitions on its own.
+// The members of consumer groups, on the leader. `Coordinator` assigns partitions to HTTP members,
+// and `KafkaCoordinator` to Kafka's. This file adds limits, committed offsets and storage. A group
+// in a topic has members of one kind only, because each kind assigns partitions on its own.
+//
+// An HTTP member's request for a page of records takes these steps:
+//
+// 1. `join` checks the group's kind and the limits, and returns a `Seat`, the request's handle.
+// 2. `assignment` returns the member's partitions with their committed offsets.
+// 3. `confirm` waits until that assignment is committed and this node is known to lead still.
+// 4. `answered` tells the coordinator that the reply is sent.
+//
+// `commitRefusal` stops commits for partitions that a member no longer owns. A new leader loads the
+// stored groups (`#begin`), and a deposed one forgets all members (`#drop`).
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import type { Result } from "../../../base/lib/result.ts";
@@ -231,7 +242,8 @@ export class GroupMembers {
   confirm(place: GroupAddress): Promise<Result<undefined, Refusal>> | undefined {
     if (!this.#store.isOn) return undefined;
     const { log, reads } = this.#replica;
-    // A disk without any space holds entries up, and the page depends only on those with commits of its group.
+    // A full disk stalls all pending entries. If none of them commits offsets of this group,
+    // confirming the leadership is enough.
     if (log.space.isOut && !this.#isCommitting(place))
       return new Promise((resolve) => reads.confirmLead(resolve));
     const term = this.#replica.leadership.term();

@@ -164,7 +164,10 @@ export class StagedTransactions {
     return topic?.isBeingDeleted === false ? topic : undefined;
   }
 
-  /** Returns a function that tells whether a transaction may still move a group in a partition. Use it in the same turn. */
+  /**
+   * Returns a function that tells whether an open or committing transaction has an offset for this
+   * group in a partition. Use it in the same turn.
+   */
   unstable(group: string): (place: NamedPartition) => boolean {
     const held = [...Array.from(this.#open.values(), ({ groups }) => groups), ...this.#committing];
     const names = new Set(held.flatMap((groups) => [...(groups.get(group)?.keys() ?? [])]));

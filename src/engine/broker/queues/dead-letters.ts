@@ -47,7 +47,10 @@ export type DeadLetterTrouble =
   | "records_damaged"
   | "bucket_unavailable";
 
-/** Outcome of dead-lettering a job. `changed`: nothing was done, because the job's state changed meanwhile. */
+/**
+ * Outcome of dead-lettering a job. `changed`: nothing was done, because the job has changed, its
+ * record is already being read, or the node takes no writes.
+ */
 export type GivenUp = "done" | "changed" | DeadLetterTrouble;
 
 interface Dependencies {

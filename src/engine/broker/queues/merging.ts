@@ -75,7 +75,7 @@ function fitsHeader({ settings }: Queue, cursor: RecordCursor, key: Uint8Array):
   return kind !== undefined && !kind.includes("/") && decodeText(key).startsWith(`${kind}/`);
 }
 
-/** Whether a job is a firing of a task's schedule, which has the name of its key. */
+/** Whether a job was written by a task's schedule. Its schedule header then equals its key. */
 const isFiring = ({ settings }: Queue, cursor: RecordCursor, key: Uint8Array): boolean =>
   settings.coalesceHeader !== undefined &&
   headerTexts(packedHeadersOf(cursor), [SCHEDULE_HEADER])[0] === decodeText(key);
@@ -138,7 +138,10 @@ export class Merging {
     return { survivor: { ...survivor, attempts }, merged };
   }
 
-  /** Reads the first of some offsets, and the near ones of all jobs that share a hash. A job that cannot be read is not merged. */
+  /**
+   * Reads one batch from the lowest of the `unknown` offsets, and notes the key of each tracked job
+   * in it that shares its hash with another. A job that cannot be read is not merged.
+   */
   async #readKeys(
     queue: Queue,
     partition: number,

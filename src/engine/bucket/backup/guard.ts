@@ -17,6 +17,15 @@
 // folder over (`inherited`), if a copy writes there (`diverged`), or if the state names packs and
 // the folder is empty (`foreign`). Unknown claims or entries can also come from a newer leader of
 // the same cluster, so a quorum must confirm this leader before they count as signs of a copy.
+//
+// The signs (`signs.ts`) are what one listing of the markers shows: the cluster's marker, claims,
+// windows, an heir or a contest. A window is the time for which a leader keeps backups (`keepMs`);
+// `first` records this leader's. A pack is an object with tiered records.
+//
+// `uploadBound` is the last entry that this copy can have uploaded, judged by the newest of its own
+// claims in the folder. A backup that ends beyond it, or whose last checksum differs from the log's,
+// was written by another copy. If the folder then has none of this copy's claims, either copy may be
+// the original, so `#diverge` also contests the folder.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import type { Fence } from "../dependencies.ts";
@@ -71,7 +80,7 @@ export class Guard {
   signs: Signs | undefined;
   /** What the first check has found, even if it could not write its claim. */
   found: Found | undefined;
-  /** The windows of the leaders before this one. */
+  /** The backup windows (`keepMs`) that earlier leaders have recorded in the folder. */
   windows: readonly number[] = [];
   readonly #lead: Loops;
   /** The next check lists the log objects after this key. */
@@ -169,7 +178,8 @@ export class Guard {
     const signs = await this.#checkSigns();
     const bound = uploadBound(signs.claims, claimsOf(lead.deps.replica));
     const { replica, settings } = lead.deps;
-    // The folder was emptied, or has lost a sign of this leader, so the backup must begin again.
+    // The folder was emptied, or lacks the cluster's marker or this leader's window or claim, so
+    // the backup must begin again.
     const isSigned = signs.hasMarker && signs.windows.includes(settings.keepMs);
     if (!isSigned || (hasClaims(replica) && bound !== Infinity)) lead.end();
     // Without claims, a checkpoint may be all that a copy has written.
@@ -202,7 +212,10 @@ export class Guard {
     return signs;
   }
 
-  /** Whether the log lacks a committed entry. That may also come from a newer leader of this cluster. */
+  /**
+   * Whether an index from the bucket is beyond the applied log. A newer leader of this cluster may
+   * have uploaded it, so a quorum must first confirm this one.
+   */
   async #isAhead(index: number): Promise<boolean> {
     const { replica } = this.#lead.deps;
     if (index > replica.appliedIndex) await this.#lead.confirm();
@@ -240,7 +253,8 @@ export class Guard {
   }
 
   /**
-   * Fences this copy permanently, because the other copy's markers may be deleted later.
+   * Fences this copy until an operator names it as the owner. The fence is stored in the log, because
+   * the other copy's markers may be deleted later.
    * @param mayBeOriginal False: the other has gone on from their common past without a restart, or an operator has named it.
    */
   async #diverge(mayBeOriginal: boolean): Promise<never> {

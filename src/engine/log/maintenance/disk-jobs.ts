@@ -35,7 +35,10 @@ export class DiskJobs {
     return this.#jobs.size === 0;
   }
 
-  /** Postpones the removal of these files. Call `release` when there are fewer, and with the same object when there are none. */
+  /**
+   * Postpones the removal of these files. Call `release()` after taking names out of the set, and
+   * `release(names)` when the reader has finished.
+   */
   pin(names: Pick<ReadonlySet<string>, "has">): void {
     this.#pins.add(names);
   }

@@ -168,7 +168,10 @@ export class SegmentReader {
     return found && { segment: found.segment, position: found.point.position };
   }
 
-  /** Also for a partition without records: the read may have passed much of the log for it. */
+  /**
+   * Stores where each partition's read has ended, even if it found no records, so that the next
+   * read does not scan the same stretch again.
+   */
   #remember(parts: readonly Part[]): void {
     if (this.#ends.size > this.tuning.readEndsMax) this.#ends.clear();
     for (const part of parts) {

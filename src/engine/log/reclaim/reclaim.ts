@@ -15,6 +15,8 @@
 // 6. Sort a segment by partition.
 //
 // If a file is not covered by the state snapshot (the base) yet, `wantsBase` asks for a newer one.
+//
+// Steps 3 to 6 are skipped while a compression waits on a short disk.
 
 import type { KeyCompactor } from "../compaction/key-compactor.ts";
 import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";

@@ -133,7 +133,8 @@ export class Paths {
     const written = this.#body.subarray(start + 1, end - 1);
     if (!written.includes(BACKSLASH)) return written;
     const text = this.#body.toString("utf8", start, end);
-    // An exception for each name would take seconds.
+    // Check the escapes first: if `JSON.parse` threw for each invalid name, a large body would take
+    // seconds.
     const isValid = !/[^ -[\]-\uffff]/.test(text.replace(ESCAPE, ""));
     return isValid ? Buffer.from(JSON.parse(text) as string) : written;
   }

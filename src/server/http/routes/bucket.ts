@@ -1,4 +1,4 @@
-// The route with which an operator says whose a folder in the bucket is.
+// The route with which an operator names this cluster as the owner of a folder in the bucket.
 
 import * as v from "valibot";
 import { succeed } from "../../../base/lib/result.ts";

@@ -1,5 +1,6 @@
-// Routes to produce records. This is the hot path of the node: it reads a few headers, the URL and the body,
-// and allocates no object per request besides the promise of the reply.
+// Routes to produce records. This is the hot path of the node, so all requests share one query
+// object and one produce request, and record headers are parsed only if a request has more than the
+// usual ones.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";

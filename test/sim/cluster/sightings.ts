@@ -97,7 +97,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   producer_state_not_applied: [3, /Produce \d+ is stored twice/, ["producers"]],
   producer_answered_before_commit: [1, /is said to be at .*, and is nowhere/, ["producers"]],
   bucket_time_search_local: [4, /finds \d+ for the time/, ["bucket"]],
-  bucket_evicted_before_commit: [24, /ends at \d+ of \d+|has a hole at/, ["bucket"]],
+  bucket_evicted_before_commit: [24, /ends at \d+ of \d+|has a hole at|has a gap/, ["bucket"]],
   bucket_writer_reused: [5, /is replaced by other bytes/, ["bucket"]],
   bucket_deleted_by_current_state: [25, /is deleted, although a restore/, ["bucket"]],
   tombstones_early: [62, /its tombstone may be gone/, ["compaction"]],

@@ -32,7 +32,7 @@ export const AVAILABILITY_PLANTED = {
         },
       }),
   },
-  vote_behind_upkeep: { violation: /No write commits/, hint: 4, plant: behindMaintenance("state") },
+  vote_behind_upkeep: { violation: /No write commits/, hint: 7, plant: behindMaintenance("state") },
   log_behind_upkeep: { violation: /No write commits/, hint: 41, plant: behindMaintenance("log") },
   /** A leader yields after 600 ms, whatever the other disks do. */
   yields_to_anybody: {
@@ -50,12 +50,12 @@ export const AVAILABILITY_PLANTED = {
   },
   never_yields: {
     violation: /No write commits/,
-    hint: 3,
+    hint: 15,
     plant: () => replace(HandOver.prototype, { tick: () => undefined }),
   },
   priority_forgets_stalls: {
     violation: /gets the lead back/,
-    hint: 3,
+    hint: 17,
     features: { priorities: true },
     plant: () => replace(Health.prototype, { isTrusted: () => true }),
   },

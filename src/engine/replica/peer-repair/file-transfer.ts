@@ -121,7 +121,12 @@ export class FileSender {
     // The follower may be in the middle of receiving this snapshot, so repeat the same offer. The log may consist of other
     // files by now, but the offered files are pinned.
     const known = this.#sending.get(to);
-    if (known?.offer.index === offer.index) {
+    // A late answer to earlier entries also leads here. While the log has the entries after it, the snapshot need not be the newest.
+    const isUseful = Number.isFinite(entryBytes) && (known?.offer.index ?? 0) >= nextIndex;
+    if (
+      known !== undefined &&
+      (known.offer.index === offer.index || (isUseful && !known.isOutdated))
+    ) {
       known.lastMs = now;
       known.offeredMs = now;
       return known.offer;

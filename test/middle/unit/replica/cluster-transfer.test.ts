@@ -455,7 +455,7 @@ function withSender() {
     sendFragment: () => true,
   });
   const offer = (entryBytes = Number.POSITIVE_INFINITY) => sender.offer("late", 1, entryBytes);
-  return { sender, tuning, index, given, offer };
+  return { sender, tuning, index, given, offer, log };
 }
 
 test("files are offered only when their last entry is committed", () => {
@@ -472,6 +472,15 @@ test("a repeated offer up to the same index keeps its list of files", () => {
 
   expect(first).toBeDefined();
   expect(offer()).toBe(first);
+});
+
+test("a transfer under way is replaced by a newer snapshot only if the entries after it are gone", () => {
+  const { offer, given, index, log } = withSender();
+  const first = offer(1e9);
+  using _ = spyOn(log, "offer").mockReturnValue({ ...first, index: index + 5 });
+  given.committedIndex = index + 5;
+
+  expect([offer(1e9)?.index, offer()?.index]).toEqual([index, index + 5]);
 });
 
 test("after a failed transfer, files are soon offered again only if the follower's entries are gone", () => {

@@ -30,42 +30,35 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
   switch (job.kind) {
     case "prepare_segment":
       return prepareOrRemove(files, job);
-    case "replace_file": {
+    case "replace_file":
       replaceFile(files, job.name, job.bytes, [META_FILE, MANIFEST_FILE]);
       return {};
-    }
-    case "write_slot": {
+    case "write_slot":
       writeSlot(files, job.name, job.position, job.bytes);
       return {};
-    }
     case "write_piece":
       if (job.isNew) createAnew(files, job.name);
       files.write(job.name, job.position, job.bytes);
       return {};
-    case "sync_file": {
+    case "sync_file":
       files.sync(job.name);
       files.syncDirectory();
       return {};
-    }
-    case "verify_segment": {
+    case "verify_segment":
       verifySegment(files, job);
       files.verifyRest(fileName(job.sequence, "log"), job.validBytes);
       return {};
-    }
-    case "verify_archive": {
+    case "verify_archive":
       scanArchive(files, job, () => undefined);
       files.verifyRest(fileName(job.sequence, "archive"), job.validBytes);
       return {};
-    }
-    case "verify_base": {
+    case "verify_base":
       verifyBase(files, job.name, job.clusterId);
       return {};
-    }
-    case "remove_files": {
+    case "remove_files":
       for (const name of job.names) files.remove(name);
       files.syncDirectory();
       return {};
-    }
     case "drop_quarantined":
       files.dropQuarantined(job.folder);
       return {};

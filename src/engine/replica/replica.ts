@@ -146,14 +146,7 @@ export class Replica {
     this.clock = clock;
     this.logger = logger;
     this.sink = options.sink;
-    const recovered = recoverState(disk.files, options.tuning ?? {}, {
-      identity: options.identity,
-      segmentBytes: limits.segmentBytes,
-      startSegmentBytes: limits.startSegmentBytes ?? limits.segmentBytes,
-      randomId: options.randomId,
-      randomSalt: options.randomSalt,
-      report: (event, fields) => logger.warn(event, fields),
-    });
+    const recovered = recover(disk, options);
     this.state = recovered.state;
     this.kv = recovered.kv;
     this.#applier = recovered.applier;
@@ -190,13 +183,8 @@ export class Replica {
     const intake = new Intake();
     this.#offsets = new PartitionOffsets(this.state);
     this.#incarnations = new Incarnations(consensus, this.health, addresses);
-    this.peerRepair = new PeerRepair(
-      consensus,
-      disk,
-      this.#offsets,
-      intake,
-      () => this.gate.isReady,
-    );
+    const isReady = (): boolean => this.gate.isReady;
+    this.peerRepair = new PeerRepair(consensus, disk, this.#offsets, intake, isReady);
     this.compaction = new Compaction(this, options.randomId);
     this.#followers = new Followers(consensus, this.writes, this.peerRepair, cluster.catchUpBytes);
     this.#holds = new MemberHolds(consensus);
@@ -646,4 +634,16 @@ export class Replica {
     this.orphans.close();
     this.handOver.close();
   }
+}
+
+function recover(disk: PlainDisk, options: ReplicaOptions): ReturnType<typeof recoverState> {
+  const { limits, logger } = options;
+  return recoverState(disk.files, options.tuning ?? {}, {
+    identity: options.identity,
+    segmentBytes: limits.segmentBytes,
+    startSegmentBytes: limits.startSegmentBytes ?? limits.segmentBytes,
+    randomId: options.randomId,
+    randomSalt: options.randomSalt,
+    report: (event, fields) => logger.warn(event, fields),
+  });
 }

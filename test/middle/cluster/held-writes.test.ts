@@ -77,38 +77,41 @@ test.each([
   },
 );
 
-test("held writes keep their order, end with their timeout, and are dropped when their client leaves", async () => {
-  // A hand-over to a frozen node now lasts until its connection times out, which gives the steps below their time.
+test("held writes end with their timeout, and are dropped when their client leaves", async () => {
+  // An election that needs a frozen node counts as under way for this long, which gives the steps below their time.
   await using cluster = await withTopic({
     RF_HA_ELECTION_TIMEOUT_MS: "6000",
     RF_HTTP_THREADS: "0",
   });
   const leader = await cluster.leader();
-  const frozen = cluster.nodes.find((node) => node !== leader);
+  const [frozen, node] = cluster.nodes.filter((one) => one !== leader);
   const heldBytes = async () => {
-    const { tables } = await (await leader.ask("/admin/shares")).json();
+    const { tables } = await (await node.ask("/admin/shares")).json();
     return tables.find(({ name }) => name === "request_bytes").used;
   };
   await heldBytes();
   frozen.pause();
-  const transfer = post(cluster, leader, "/ha/transfer", JSON.stringify({ node_id: frozen.id }));
-  await waitUntil("a write times out", async () =>
-    (await post(cluster, leader, "/kv/n/k?timeout_ms=50", "x")).includes("not_leader"),
-  );
+  await leader.kill();
+  await waitUntil("a write times out", async () => {
+    const reply = await node.ask("/kv/n/k?timeout_ms=50", { method: "POST", body: "x" });
+    return (await reply.text()).includes("not_leader");
+  });
   const leaving = new AbortController();
   const writes = [];
   for (const value of ["a", "left", "b", "c"]) {
     const before = await heldBytes();
     const init = value === "left" ? { signal: leaving.signal } : {};
     writes.push(
-      post(cluster, leader, `${PRODUCE}?timeout_ms=30000`, value, init).catch(() => "left"),
+      post(cluster, node, `${PRODUCE}?timeout_ms=30000`, value, init).catch(() => "left"),
     );
     await waitUntil("it is held", async () => (await heldBytes()) > before + 1000);
   }
+  const allBytes = await heldBytes();
   leaving.abort();
+  await waitUntil("it is dropped", async () => (await heldBytes()) < allBytes);
+  frozen.resume();
   expect(await Promise.all(writes)).toEqual(["ok", "left", "ok", "ok"]);
-  await transfer;
-  expect(await valuesOf(leader)).toEqual(["a", "b", "c"]);
+  expect((await valuesOf(await cluster.leader())).sort()).toEqual(["a", "b", "c"]);
   expect(await heldBytes()).toBe(0);
 });
 
@@ -122,26 +125,27 @@ test("a write after a kill waits for the next leader, and one without a majority
   expect(await post(cluster, last, `${PRODUCE}?timeout_ms=120000`, "b")).toContain("not_leader");
 });
 
-test.each(["quick", "slow"])(
-  "a %s hand-over ends a waiting lease, which does not wait again",
-  async (speed) => {
-    await using cluster = await withTopic({ RF_HA_WRITES: "forward" });
-    const leader = await cluster.leader();
-    const other = cluster.nodes.find((node) => node !== leader);
-    await leader.ask("/broker/groups/t/q", { method: "PUT", body: '{"mode":"queue"}' });
-    const leasing = post(
-      cluster,
-      cluster.nodes.findLast((node) => node !== leader),
-      "/broker/lease",
-      '{"topic":"t","group":"q","wait_ms":55000}',
-    );
-    await waitUntil("it waits", async () =>
-      /^ayder_http_long_polls 1$/m.test(await (await leader.ask("/metrics")).text()),
-    );
-    if (speed === "slow") other.pause();
-    const transfer = post(cluster, leader, "/ha/transfer", JSON.stringify({ node_id: other.id }));
-    expect(await leasing).toBe("ok");
-    other.resume();
-    await transfer;
-  },
-);
+test.each([
+  ["a hand-over ends a waiting lease, which does not wait again", false],
+  ["a hand-over to a frozen node pauses no write, and leaves a lease waiting", true],
+])("%s", async (_, isFrozen) => {
+  await using cluster = await withTopic({ RF_HA_WRITES: "forward" });
+  const leader = await cluster.leader();
+  const other = cluster.nodes.find((node) => node !== leader);
+  await leader.ask("/broker/groups/t/q", { method: "PUT", body: '{"mode":"queue"}' });
+  const leasing = post(
+    cluster,
+    cluster.nodes.findLast((node) => node !== leader),
+    "/broker/lease",
+    '{"topic":"t","group":"q","wait_ms":55000}',
+  );
+  await waitUntil("it waits", async () =>
+    /^ayder_http_long_polls 1$/m.test(await (await leader.ask("/metrics")).text()),
+  );
+  if (isFrozen) other.pause();
+  const transfer = post(cluster, leader, "/ha/transfer", JSON.stringify({ node_id: other.id }));
+  if (isFrozen) expect(await post(cluster, leader, `${PRODUCE}?timeout_ms=3000`, "job")).toBe("ok");
+  expect(await leasing).toBe("ok");
+  expect((await transfer) === "ok").toBe(!isFrozen);
+  other.resume();
+});

@@ -158,7 +158,8 @@ export class Queues {
     this.#setup = new QueueSetup({ replica, controls, members, shares }, tuning);
     this.#changes = new QueueChanges(replica, shares, tuning);
     const read: ReadRecords = (request) => records.read(request);
-    this.#readAhead = new ReadAhead(records, this.#changes, tuning);
+    const readAhead = new ReadAhead(records, this.#changes, tuning);
+    this.#readAhead = readAhead;
     const wakeups = new Wakeups(replica, tuning);
     this.#wakeups = wakeups;
     const changes = this.#changes;
@@ -173,15 +174,7 @@ export class Queues {
       deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);
     };
     const merging = new Merging({ replica, changes, backlogs, read }, tuning);
-    const deps = {
-      replica,
-      changes,
-      readAhead: this.#readAhead,
-      backlogs,
-      merging,
-      giveUp,
-      tuning,
-    };
+    const deps = { replica, changes, readAhead, backlogs, merging, giveUp, tuning };
     const handOut = new HandOut(deps);
     const cancellations = new Cancellations({ replica, changes, shares }, tuning);
     this.#workers = new WaitingWorkers({ replica, wakeups, handOut, changes, grace }, tuning);

@@ -111,16 +111,7 @@ export class HttpThread {
     this.#thread = thread;
     this.#shared = new SharedNumbers(start.shared);
     const audit = new Audit(logger, this.#alarms);
-    this.#errors = new ErrorReplies(
-      config.docsUrl,
-      config.cluster?.isForwarding === true ? "never" : config.cluster?.redirectStatus,
-      (request, why) =>
-        audit.loginFailed("http", {
-          address: this.#server?.requestIP(asReceived(request))?.address,
-          why,
-        }),
-      config.generatedTokenPath,
-    );
+    this.#errors = this.#newErrors(config, audit);
     const authority = new Authority(holdersOf(config), undefined, [], config.oidc && this.#oidc);
     this.#shares.configure(authority.sharers);
     const sendContinue = (request: Request): void => {
@@ -139,16 +130,14 @@ export class HttpThread {
       waitersMax: waitersPerThread(start.threads),
     });
     const memoryGate = new MemoryGate(config, this.#shares, { thread, memory: start.memoryGate });
+    const admitted = { thread, memory: start.admission };
     this.#services = {
       memoryGate,
       config,
       logger,
       broker: this.#broker,
       alarms: this.#alarms,
-      admission: new Admission(config, this.#shares, memoryGate, {
-        thread,
-        memory: start.admission,
-      }),
+      admission: new Admission(config, this.#shares, memoryGate, admitted),
       authority,
       audit,
       errors: this.#errors,
@@ -168,6 +157,19 @@ export class HttpThread {
     this.#post = post;
     this.#requests = new OutgoingRequests(services, this.#out, this.#send);
     if (config.cluster !== undefined) services.rerouter = this.#requests;
+  }
+
+  #newErrors(config: ThreadStart["config"], audit: Audit): ErrorReplies {
+    return new ErrorReplies(
+      config.docsUrl,
+      config.cluster?.isForwarding === true ? "never" : config.cluster?.redirectStatus,
+      (request, why) =>
+        audit.loginFailed("http", {
+          address: this.#server?.requestIP(asReceived(request))?.address,
+          why,
+        }),
+      config.generatedTokenPath,
+    );
   }
 
   /**

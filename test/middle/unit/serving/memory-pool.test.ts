@@ -21,6 +21,8 @@ async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }, 
   const { pool } = scene.node.serving.shares;
   let ballast = 10 * MIB;
   pool.count({ ballast: () => ballast });
+  // The gate would measure the process of the tests, which the ballast stands for.
+  scene.node.serving.memoryGate.headroomBytes = () => pool.requestBytes();
   const leave = (bytes: number) => {
     pool.check();
     ballast += pool.fullBytes - pool.usedBytes - bytes;

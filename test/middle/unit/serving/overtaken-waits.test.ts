@@ -246,7 +246,7 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
     http("/broker/commit", ({ ok }) => ok, { topic: "t", group: "g", partition: 0, offset: 1 }),
     true,
     true,
-    "timeout",
+    "redirect_to_leader",
   ],
   ["Fetch", ["turn", "disk"], kafkaFetch(0), ...KAFKA_REFUSED, OLD],
   ["a Fetch that counts bytes", ["turn", "disk"], kafkaFetch(0, 500), ...KAFKA_REFUSED, OLD],
@@ -264,7 +264,7 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
     kafka(DELETE_RECORDS, inTopic({ offset: 1 }), ({ startOffset }) => startOffset),
     1,
     1,
-    "requestTimedOut",
+    "notLeader",
   ],
 ];
 

@@ -102,6 +102,9 @@ const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
 /** The partition and the reconnection after it can outlast the time that a read waits for a majority. */
 const ANY_READ = "ok or redirect_to_leader or not_leader or no_quorum";
 
+/** The next leader has committed another entry in the place of the write, so it is safe to send again. */
+const REPLACED = "redirect_to_leader";
+
 /** A request, and the method of the broker or of its part after whose call it waits. */
 type Row = readonly [waitsIn: string, ask: (scene: Scene) => Promise<unknown>];
 
@@ -175,13 +178,13 @@ const JOIN = {
 
 /** What each request is answered, in the order of `CHANGES`. A read barrier is confirmed by whichever node leads by then. */
 const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[] = [
-  ["a produce", http("produce", "POST", `${T}/produce`, "x"), "ok", "ok", "timeout"],
+  ["a produce", http("produce", "POST", `${T}/produce`, "x"), "ok", "ok", REPLACED],
   [
     "a batch",
     http("produceBatch", "POST", `${T}/produce-batch`, { records: [{ value: 1 }] }),
     "ok",
     "ok",
-    "timeout",
+    REPLACED,
   ],
   [
     "a transaction",
@@ -191,9 +194,9 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     }),
     "ok",
     "ok",
-    "timeout",
+    REPLACED,
   ],
-  ["a timer", http("transact", "PUT", `${T}/schedules/n`, { at_ms: 4e12 }), "ok", "ok", "timeout"],
+  ["a timer", http("transact", "PUT", `${T}/schedules/n`, { at_ms: 4e12 }), "ok", "ok", REPLACED],
   [
     "a list of schedules",
     http("readBarrier", "GET", `${T}/schedules`),
@@ -202,9 +205,9 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok or topic_not_found",
     ANY_READ,
   ],
-  ["a put", http("writeKey", "PUT", "/kv/n/k", "new"), "ok", "ok", "timeout"],
+  ["a put", http("writeKey", "PUT", "/kv/n/k", "new"), "ok", "ok", REPLACED],
   ["a get", http("readBarrier", "GET", "/kv/n/k"), "not_ready", "ok", ANY_READ],
-  ["a list of keys", http("readBarrier", "GET", "/kv/n"), "ok", "ok", ANY_READ],
+  ["a list of keys", http("readBarrier", "GET", "/kv/n"), "not_ready", "ok", ANY_READ],
   ["a deletion by prefix", http("readBarrier", "DELETE", "/kv/n?prefix=k"), "ok", "ok", ANY_READ],
   ["a watch", watch, "not_ready", "ok", "ok"],
   ["a backup", backup, "not_ready", "ok", ANY_READ],
@@ -213,29 +216,29 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     http("createTopic", "POST", "/broker/topics", { name: "v" }),
     "ok",
     "ok",
-    "timeout",
+    REPLACED,
   ],
-  ["a topic's deletion", http("deleteTopic", "DELETE", T), "ok", "ok", "timeout"],
+  ["a topic's deletion", http("deleteTopic", "DELETE", T), "ok", "ok", REPLACED],
   [
     "a change of settings",
     http("bound", "POST", `${T}/settings`, { settings: { "retention.ms": "5000000" } }),
     "not_ready",
     "ok",
-    "timeout",
+    REPLACED,
   ],
   [
     "a retention rule",
     http("bound", "POST", "/broker/retention", { topic: "t", ttl_ms: 5e6 }),
     "ok",
     "ok",
-    "timeout",
+    REPLACED,
   ],
   [
     "a deletion of records",
     http("bound", "POST", "/broker/delete-before", { topic: "t", partition: 0, before_offset: 1 }),
     "ok",
     "ok",
-    "timeout",
+    REPLACED,
   ],
   [
     "a reset",
@@ -244,13 +247,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "topic_not_found",
     ANY_READ,
   ],
-  [
-    "a group's deletion",
-    http("deleteGroup", "DELETE", "/broker/groups/t/g"),
-    "ok",
-    "ok",
-    "timeout",
-  ],
+  ["a group's deletion", http("deleteGroup", "DELETE", "/broker/groups/t/g"), "ok", "ok", REPLACED],
   [
     "a member's poll",
     http("begin", "GET", "/broker/consume/dead/m?member=a&wait_ms=50"),
@@ -263,14 +260,14 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     http("bound", "PUT", "/broker/groups/t/r", { mode: "queue" }),
     "ok",
     "ok",
-    "timeout",
+    REPLACED,
   ],
   [
     "a settlement",
     http("bound", "POST", "/broker/settle", { topic: "t", group: "q", ack: ["LEASE"] }),
     "ok",
     "ok",
-    "timeout",
+    REPLACED,
   ],
   ["a redrive", http("bound", "POST", "/broker/redrive", { from: "dead" }), "ok", "ok", ANY_READ],
   [
@@ -292,7 +289,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   ],
   [
     "Metadata that creates",
-    kafka("bound", METADATA, { topics: [{ name: "v" }] }),
+    kafka("create", METADATA, { topics: [{ name: "v" }] }),
     "leaderNotAvailable",
     "ok",
     "leaderNotAvailable",
@@ -370,7 +367,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
 
 /** Lets `change` happen right after the first call of a method. */
 function after({ serving, broker }: Scene, method: string, change: () => void): Promise<void> {
-  const owners = [broker, broker.kafkaTransactions, broker.kafkaGroups];
+  const owners = [broker, broker.kafkaTransactions, broker.kafkaGroups, broker.wantedTopics];
   const owner = [...owners, serving.deadlines, serving.longPolls].find((one) => method in one);
   const methods = owner as unknown as Record<string, (...all: unknown[]) => unknown>;
   const original = methods[method]!.bind(owner);

@@ -19,7 +19,12 @@ export class FiringRetries {
     this.#grace = grace;
   }
 
-  /** Call it before a firing is written whose key is its schedule's name, so that no leader has the firing without this change. */
+  /** The most bytes that `hasten` adds to an entry. */
+  bytesFor(topicId: number): number {
+    return [...this.#replica.state.queues.ofTopic(topicId)].length * MESSAGE_HELD_BYTES;
+  }
+
+  /** Must be called within the entry of a firing whose key is its schedule's name, so that no node has one without the other. */
   hasten(topicId: number, partition: number, key: Uint8Array): void {
     const [{ state, writes }, changes] = [this.#replica, this.#changes];
     for (const queue of state.queues.ofTopic(topicId)) {
@@ -29,10 +34,8 @@ export class FiringRetries {
       if (job === undefined || job.attempts === 0 || job.readyMs <= nowMs) continue;
       const isRunning = this.#grace.withGrace(queue, job).leasedUntilMs > nowMs;
       if (isRunning || job.isCancelled || changes.isBusy(queue, job)) continue;
-      writes.together(MESSAGE_HELD_BYTES, () => {
-        changes.track(queue, { ...job, readyMs: nowMs }, HELD.again);
-        changes.frees(queue);
-      });
+      changes.track(queue, { ...job, readyMs: nowMs }, HELD.again);
+      changes.frees(queue);
     }
   }
 }

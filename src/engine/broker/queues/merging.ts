@@ -33,9 +33,9 @@ import { type ReadRecords, rangeOf } from "./record-range.ts";
 /** What one request has found out while it waits for a merge. */
 export interface MergeSearch {
   /** The ends of the partitions when it began. Later jobs are not waited for, or a busy topic would never get a lease. */
-  ends: number[];
-  /** When `ends` were taken, by the log's clock. */
-  beganMs: number;
+  readonly ends: number[];
+  /** The retries that it has met, by partition and offset. */
+  readonly retries: Set<string>;
   /** By partition and offset, the key of each job that was read; undefined if the job must not be merged. */
   readonly keys: Map<string, { readonly text: string; readonly isFiring: boolean } | undefined>;
 }
@@ -53,10 +53,10 @@ interface Dependencies {
   readonly read: ReadRecords;
 }
 
-/** Begins the search of one request. It includes the writes under way, since a firing and the end of its key's backoff are one write. */
-export const mergeSearch = (topic: Topic, beganMs: number): MergeSearch => ({
-  ends: [...topic.reservedOffset],
-  beganMs,
+/** Begins the search of one request. */
+export const mergeSearch = (topic: Topic): MergeSearch => ({
+  ends: [...topic.nextOffset],
+  retries: new Set(),
   keys: new Map(),
 });
 
@@ -101,10 +101,12 @@ export class Merging {
     // another window of jobs.
     const offset = Math.min(first.offset, queue.tracked.firstFreshOffset(partition));
     const window = windowOf(topic, this.#tuning);
-    // A job that became due during the search must see what was written before that.
-    if (first.readyMs >= search.beganMs && search.beganMs < replica.writes.entryMs)
-      [search.ends, search.beganMs] = [[...topic.reservedOffset], replica.writes.entryMs];
-    const end = Math.min(search.ends[partition] ?? 0, topic.nextOffset[partition] ?? 0);
+    // A firing makes its schedule's retry due, perhaps after the search has begun. So each retry renews the end, once.
+    if (first.attempts > 0 && !search.retries.has(nameOf(partition, first.offset))) {
+      search.retries.add(nameOf(partition, first.offset));
+      search.ends[partition] = topic.nextOffset[partition] ?? 0;
+    }
+    const end = search.ends[partition] ?? 0;
     const isBehind = queue.nextOf(partition) < Math.min(end, offset + window);
     if (isBehind && changes.capacityAheadFor(queue) > queueStepJobsMax)
       return { trackBelow: Math.min(end, mergeWindowEnd(topic, offset, this.#tuning)) };

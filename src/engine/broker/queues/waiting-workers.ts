@@ -209,7 +209,7 @@ export class WaitingWorkers {
     if (isBare && topic.reservedOffset.every((end, partition) => queue.nextOf(partition) >= end))
       return "empty";
     if (known === undefined && this.#prefetch(queue, topic, worker)) return "blocking";
-    const merge = queue.settings.isCoalescing && (known ?? mergeSearch(topic, writes.entryMs));
+    const merge = queue.settings.isCoalescing && (known ?? mergeSearch(topic));
     const attempt = this.#handOut.lease(queue, topic, { limit, merge }, leaseMs);
     const { kind } = attempt.kind === "leased" ? attempt.stop : attempt;
     const lack = this.#changes.isFreeing(queue) ? "blocking" : LACKS[kind];

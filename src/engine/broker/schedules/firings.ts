@@ -112,7 +112,10 @@ export class Firings {
     const after = dueTimesOfRow(row);
     const sample = requestFor(topic.id, 0, this.#schedules.firing(name, record, nowMs, nowMs));
     const recordBytes = Batcher.dataBytes(sample) + CHUNK_COMMAND_BYTES;
-    const rowBytes = entryBytesOf({ ...place, after: stored.row });
+    const { key } = record;
+    const isTask = key !== undefined && decodeText(key) === name;
+    const retryBytes = isTask ? this.#retries.bytesFor(topic.id) : 0;
+    const rowBytes = entryBytesOf({ ...place, after: stored.row }) + retryBytes;
     const refusal = after.ok
       ? (this.#schedules.refusal(topic, firingOf(name, record, nowMs)) ??
         gate.refusal ??
@@ -128,12 +131,10 @@ export class Firings {
       this.#work < workEnd && gate.sizeRefusal(rowBytes + count * recordBytes) === undefined;
     const { times, next } = this.#step(row, after.value, nowMs, recordBytes, fits);
     const progress = { ...place, after: encodeRow(next) };
-    const { key } = record;
     const partitionOf = (): number =>
       row.partition >= 0 ? row.partition : nextPartition(topic, key);
-    if (key !== undefined && decodeText(key) === name)
-      this.#retries.hasten(topic.id, partitionOf(), key);
-    writes.together(entryBytesOf(progress) + times.length * recordBytes, () => {
+    writes.together(entryBytesOf(progress) + retryBytes + times.length * recordBytes, () => {
+      if (isTask) this.#retries.hasten(topic.id, partitionOf(), key);
       for (const [i, dueMs] of times.entries()) {
         const partition = partitionOf();
         const firing = this.#schedules.firing(name, record, dueMs, times[i - 1] ?? row.lastMs);

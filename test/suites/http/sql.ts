@@ -339,10 +339,8 @@ export function sqlTests(client: () => ContractClient): void {
       await client().produce(topic, "no JSON");
       expect(await rows("select value->>'id' from $t")).toContain("A value is not JSON");
       for (const name of ["o.price", "value.price", "item.price", "o.item.price"])
-        expect(await rows(`select ${name} from $t o`)).toContain(
-          "write value->>'price', in a join TABLE.value->>'price', or if it is nested value->>'$.OUTER.price'",
-        );
-      expect(await rows('select "unit price" from $t')).toContain("write value->>'unit price'");
+        expect(await rows(`select ${name} from $t o`)).toContain("No record has this field");
+      expect(await rows('select "unit price" from $t')).toContain("include id");
     });
 
     test("reads topics that have the names of SQLite's own tables", async () => {

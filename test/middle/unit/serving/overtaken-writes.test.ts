@@ -299,22 +299,16 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     kafka("bound", CREATE_TOPICS, { topics: [{ name: "v", partitions: 1, replicas: 1 }] }),
     "ok",
     "ok",
-    "requestTimedOut",
+    "ok",
   ],
   [
     "CreatePartitions",
     kafka("bound", CREATE_PARTITIONS, { topics: [{ name: "t", partitions: 3 }] }),
     "ok",
     "ok",
-    "requestTimedOut",
-  ],
-  [
-    "DeleteTopics",
-    kafka("bound", DELETE_TOPICS, { topics: [{ name: "t" }] }),
     "ok",
-    "ok",
-    "requestTimedOut",
   ],
+  ["DeleteTopics", kafka("bound", DELETE_TOPICS, { topics: [{ name: "t" }] }), "ok", "ok", "ok"],
   [
     "IncrementalAlterConfigs",
     kafka("bound", INCREMENTAL_ALTER_CONFIGS, {
@@ -322,7 +316,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     }),
     "ok",
     "ok",
-    "requestTimedOut",
+    "ok",
   ],
   [
     "OffsetCommit",

@@ -4,7 +4,9 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { Api, ConnectionCall } from "../../src/server/kafka/api.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
 import { FETCH } from "../../src/server/kafka/fetch.ts";
+import { METADATA } from "../../src/server/kafka/metadata.ts";
 import { PRODUCE } from "../../src/server/kafka/produce.ts";
 import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/server/kafka/session.ts";
 import type { Given } from "../../src/server/kafka/wire/fields.ts";
@@ -132,6 +134,14 @@ export class KafkaClient implements Disposable {
     if (reader.int32() !== id) throw new Error(`Reply ${id} came out of order`);
     if (isFlexible && api.name !== "ApiVersions") reader.skipTags();
     return api.reply.decoder({ version, isFlexible })(reader);
+  }
+
+  /** Asks for metadata until no topic is still being created, as real clients do. */
+  async metadata(request: Given<Parameters<typeof METADATA.handle>[0]>) {
+    for (;;) {
+      const reply = await this.ask(METADATA, request);
+      if (reply.topics.every(({ error }) => error !== CODE.leaderNotAvailable)) return reply;
+    }
   }
 
   /** Authenticates, and resolves to Kafka's error number. */

@@ -26,7 +26,6 @@ import {
 } from "../../../src/server/kafka/admin/settings.ts";
 import { CREATE_TOPICS, DELETE_TOPICS } from "../../../src/server/kafka/admin/topics.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
-import { METADATA } from "../../../src/server/kafka/metadata.ts";
 import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../../src/server/kafka/session.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
@@ -56,7 +55,7 @@ const create = async (name: string) =>
     (await client.ask(CREATE_TOPICS, { topics: [{ name, partitions: 1, replicas: 1 }] })).topics,
   );
 const shown = async (name: string, mayCreate = false) =>
-  only((await client.ask(METADATA, { topics: [{ name }], mayCreate })).topics);
+  only((await client.metadata({ topics: [{ name }], mayCreate })).topics);
 
 test("DeleteTopics with the id of a deleted topic leaves its successor alone", async () => {
   const name = "again";

@@ -270,7 +270,7 @@ test("a search by time finds the first record with a later event time, however t
 describe("metadata", () => {
   test("creates a topic on demand, finds it by its id, and hides rocket topics", async () => {
     const ask = async (name: string, mayCreate: boolean) =>
-      only((await client.ask(METADATA, { topics: [{ name }], mayCreate })).topics);
+      only((await client.metadata({ topics: [{ name }], mayCreate })).topics);
     expect((await ask("fresh", false)).error).toBe(CODE.unknownTopicOrPartition);
     const { id, partitions } = await ask("fresh", true);
     const { brokers, topics: byId } = await client.ask(METADATA, { topics: [{ id, name: null }] });
@@ -287,7 +287,7 @@ describe("tokens", () => {
   test("a narrow token sees, creates, reads and writes only its topics", async () => {
     const other = await newTopic();
     using narrow = await KafkaClient.connect(port, { token: "orders-only" });
-    const asked = await narrow.ask(METADATA, {
+    const asked = await narrow.metadata({
       topics: [{ name: "orders.eu" }, { name: "foreign" }, { name: other }],
     });
     expect(asked.topics.map(({ error }) => error)).toEqual([0, 29, 29]);

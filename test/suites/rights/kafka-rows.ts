@@ -12,6 +12,7 @@ import { ANYBODY, here, named, onAll, type Row, type Scene, somewhere } from "./
 
 /** Kafka's error numbers. */
 const UNKNOWN_TOPIC = 3;
+const BEING_CREATED = 5;
 const UNKNOWN_MEMBER = 25;
 const ILLEGAL_SASL_STATE = 34;
 const POLICY_VIOLATION = 44;
@@ -102,6 +103,7 @@ const READS = [
   row("Metadata", here(...RIGHTS), () => ({ topics: null }), { variant: "all", ...listed }),
   row("Metadata", here("write"), ({ topic }) => ({ topics: [{ name: `${topic}.asked` }] }), {
     variant: "creating the topic",
+    passes: [BEING_CREATED],
     refuses: [UNKNOWN_TOPIC],
   }),
   row("DescribeTopicPartitions", here(...RIGHTS), ({ topic }) => ({ topics: [{ name: topic }] })),

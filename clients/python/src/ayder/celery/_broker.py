@@ -18,7 +18,7 @@ from .._errors import unless
 from .._green import system_rlock
 from .._records import Wire
 from .._runtime import runtime
-from ._bus import Mailbox, events_of, bus_of
+from ._bus import Mailbox, bus_of, events_of
 from ._messages import TIMERS, band_of, is_task, parts_of, record_of
 from ._pieces import produce
 from ._routes import Binding, Routes

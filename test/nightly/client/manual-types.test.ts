@@ -30,6 +30,14 @@ declare module "@sentry/node" {
   function captureException(error: unknown): string;
   function flush(ms: number): Promise<boolean>;
 }
+declare module "winston" {
+  class Http {
+    constructor(options: object);
+    on(event: "warn", listener: (error: Error) => void): this;
+  }
+  const winston: { transports: { Http: typeof Http }; createLogger(options: object): unknown };
+  export default winston;
+}
 declare module "pg" {
   import { EventEmitter } from "node:events";
   interface PoolClient extends EventEmitter {

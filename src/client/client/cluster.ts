@@ -5,8 +5,8 @@
 //
 // 1. It sends the request to the current node. The attempt ends at the deadline, or earlier if the
 //    node answers not even a health check (`SilenceWatch`).
-// 2. It throws an error that cannot pass. A refused token is first replaced, if a function gives
-//    it.
+// 2. It throws if the error is permanent. If the token comes from a function, it renews a refused
+//    token before it gives up.
 // 3. `#turnAway` chooses the next node: the leader that a redirect names, or else the next of the
 //    list. If redirects cannot be followed, later requests ask the nodes to forward them.
 // 4. It pauses, with a growing and random delay, and tries again.

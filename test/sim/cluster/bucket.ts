@@ -71,6 +71,12 @@ export class WorldBucket {
     trace.event("outage", `until ${this.store.downUntilMs}`);
   }
 
+  /** Lets every search end in time. A seed may draw one GET at a time, a slow bucket and a wait that is shorter than their product. */
+  speedUp(): void {
+    const { faults } = this.store;
+    this.store.faults = { ...faults, latencyMsMax: Math.min(faults.latencyMsMax, 10) };
+  }
+
   /** Ends all faults. Uploads that are late still land. */
   heal(): void {
     this.#outageMs = Infinity;

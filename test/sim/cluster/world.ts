@@ -223,6 +223,7 @@ export class ClusterWorld {
       this.compressed?.flip();
       // The remaining checks read everything, which would take most of a run's events with slow disks.
       for (const node of this.nodes) node.diskFactor = CHECKS_DISK_FACTOR;
+      this.bucket?.speedUp();
       this.#compactAll();
       this.#lookAtAll();
       judge(this);
@@ -591,7 +592,7 @@ export class ClusterWorld {
       this.until(() => this.now >= untilMs, SETTLE_MS_MAX, "Time stands still");
       this.#rest();
     }
-    claim(false, "What was found damaged is not mended");
+    claim(false, "A node cannot read all of its data");
   }
 
   /** Runs the simulation without new faults until a condition holds. Fails with `complaint` if that takes too long. */

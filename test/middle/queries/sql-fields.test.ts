@@ -87,6 +87,9 @@ test.each([
     [["2024-05-01", "2024-03-30 23:30:00"]],
   ],
   ["select id from orders where at >= '2024-04-01T13:00+01:00'", [[3]]],
+  ["select day = '2024-05-01T00:00Z' first from orders limit 1", [[1]]],
+  ["select day from orders where id = 1 union all select 'total'", [["2024-05-01"], ["total"]]],
+  ["select day from orders intersect select '2024-05-01'", [["2024-05-01"]]],
   ["select tags->>0 from orders where tags is not null", [["a"]]],
   ["select login from orders o join users u on o.id = u.id", [["ann"], ["cat"]]],
   ["select login from orders join users using (id)", [["ann"], ["cat"]]],
@@ -139,6 +142,51 @@ test.each([
 ])("%s", async (statement, rows) => {
   const reply = await sql(statement);
   expect([reply.message, reply.rows, reply.stats?.warnings]).toEqual([undefined, rows, undefined]);
+});
+
+const [AT, DAY] = ["'2024-03-31T01:30+02:00'", "'2024-05-01T00:00Z'"];
+test.each([
+  `case at when ${AT} then 1 end`,
+  `case at when '2020-01-01' then 0 when ${AT} then 1 else 0 end`,
+  `case ${AT} when at then 1 end`,
+  "case paid when 'true' then 1 end",
+  `at in (select ${AT})`,
+  `at in (select ${AT} union select '2020-01-01' order by 1)`,
+  `at in (values (${AT}))`,
+  "at in times",
+  `not at not in (select ${AT})`,
+  "paid in (select 'TRUE')",
+  `id = 1 and ${AT} in (select at from orders)`,
+  "id = 1 and day in (select datetime(day) from orders)",
+  "id = 1 and datetime(day) in (select day from orders)",
+  `${AT} in (day, at)`,
+  `(at, id) = (${AT}, 1)`,
+  `(${DAY}, ${AT}) = (day, at)`,
+  `(at, id) <= (${AT}, 1)`,
+  `(id, at, day) in (select 1, ${AT}, ${DAY})`,
+  `(id, at) in (values (1, ${AT}))`,
+  `(at, id) = (select ${AT}, 1)`,
+  `(id, ${AT}) in (select id, at from orders)`,
+  `${AT} between at and day`,
+  "'2024-05-01' between day and datetime(day)",
+  `${AT} is at`,
+  `at is not distinct from ${AT}`,
+  `(at is distinct from ${AT}) = 0`,
+  `${AT} >= at = 1`,
+  `at collate nocase = ${AT}`,
+  `nullif(at, ${AT}) is null`,
+  `max(at, ${AT}) = ${AT}`,
+  `coalesce(at, '2020-01-01') = ${AT}`,
+  `coalesce(day, at) = ${DAY}`,
+  `iif(id = 1, ${DAY}, at) = '2024-05-01'`,
+  `id = 1 and ${AT} between (select min(at) from orders) and (select min(at) from orders)`,
+  `at = (select ${AT} where ${"1 = 1 and ".repeat(40)} 1)`,
+  `${"id < 9 and ".repeat(250)} at = ${AT}`,
+])("times and booleans are compared as such in %s", async (condition) => {
+  const reply = await sql(
+    `with times(t) as (select ${AT}) select id from orders where ${condition}`,
+  );
+  expect([reply.message, reply.rows, reply.stats?.warnings]).toEqual([undefined, [[1]], undefined]);
 });
 
 test("a parameter beside a time is read as one, and the reply names the types", async () => {
@@ -194,6 +242,12 @@ test.each([
   ],
   ["select price as id from orders where id > 1", /In where, id means the field/],
   ["select id from orders where at > current_date - 7", /a date counts as its year/],
+  [
+    "select at from orders intersect select '2024-03-30T23:30Z'",
+    /intersect compares it as a string/,
+  ],
+  ["select day d from orders except select at as t from orders", /except compares it as a string/],
+  ["select '2024-05-01T00:00Z' union select day from orders", /union compares it as a string/],
   ["select prise from orders, empty", /did you mean price/],
   ["select key from orders", /built-in one, which hides the field/],
   ["select value->>'city' from orders", /has the path city.*did you mean City/],

@@ -5,8 +5,8 @@ import { writeJson } from "../../../base/lib/json.ts";
 import { skippedNotes } from "../../../base/lib/skipped-notes.ts";
 import type { Coverage } from "../messages.ts";
 import type { SqlRequest } from "../sql-request.ts";
-import { withTypedComparisons } from "./fields/rewrites.ts";
 import { shownOf } from "./fields/tables.ts";
+import { withTypedComparisons } from "./fields/typed-comparisons.ts";
 import type { NodeChannel } from "./node-channel.ts";
 import { ReplyWriter } from "./reply-writer.ts";
 import { type Cell, distinctNames, rowWriter } from "./row-writer.ts";
@@ -82,8 +82,9 @@ function finalStatement(
 ) {
   const { sql, columns, schema, values, hugeIntegers } = loaded;
   const tables = [...values.keys()];
-  const uses = new FieldUses(sql, wordsOf(sql, request.params), tables, columns);
-  const compared = withTypedComparisons(sql, uses.all);
+  const words = wordsOf(sql, request.params);
+  const uses = new FieldUses(sql, words, tables, columns);
+  const compared = withTypedComparisons(sql, words, uses);
   const valueWarnings = [
     ...warningsOfNulls(database, uses, values),
     ...warningsByValues(database, sql, uses.all, tables),

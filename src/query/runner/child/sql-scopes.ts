@@ -16,7 +16,13 @@ export interface Field {
   /** Set if it is a field's own column, or gives dates or times as one does. `instant`: as `to_time` does. */
   readonly type?: FieldColumn["type"] | "instant" | undefined;
   readonly order?: string | undefined;
+  /** Whether other values may stand in its place, as after `coalesce`. They may be spelt in any way. */
+  readonly isMixed?: boolean;
 }
+
+/** Whether a field's values have one spelling, to which whatever they are compared with must be converted. */
+export const hasOwnSpelling = ({ type }: Field): boolean =>
+  type === "time" || type === "date" || type === "instant" || type === "boolean";
 
 /** It has several fields after `union` or `coalesce`, and none if it is computed in another way. */
 export interface Column {
@@ -81,6 +87,12 @@ export class Scopes {
       list === undefined ? one : { ...one, name: words[list + 2 * i + 1]?.name },
     );
     this.#relations.set(words[(list ?? at) - 1]?.name ?? "", named);
+  }
+
+  /** The columns of the subquery or of the table that begins at an index. */
+  columnsAt(i: number): readonly Column[] {
+    const word = this.#words[i];
+    return this.#relations.get(word?.text === "(" ? i : (word?.name ?? "")) ?? [];
   }
 
   /** The columns of `*` in a `select`. */

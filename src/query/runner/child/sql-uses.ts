@@ -1,16 +1,21 @@
 // Finds the fields that a statement names, and tells from their neighbouring words what it does with them.
 
 import { truncatesToDays, type Use } from "../../operators/mod.ts";
-import { type Column, type Field, type FieldColumns, Scopes } from "./sql-scopes.ts";
-import { comparisonAt, type Operand, sqlOf, type Word } from "./sql-words.ts";
+import type { Side, Span } from "./sql-comparisons.ts";
+import {
+  type Column,
+  type Field,
+  type FieldColumns,
+  hasOwnSpelling,
+  Scopes,
+} from "./sql-scopes.ts";
+import { BEFORE_OPERAND, comparisonAt, type Operand, sqlOf, type Word } from "./sql-words.ts";
 
 /** A use of a field, with the sides of its comparison if it is one. */
 export interface FieldUse extends Pick<Use, "kind"> {
   readonly field: Field;
   readonly sides: readonly Operand[];
 }
-
-type Span = readonly [first: number, last: number];
 
 const oneOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 const ARITHMETIC = oneOf("+ - * / %");
@@ -32,12 +37,10 @@ const RESULTS = new Map<string, Field["type"]>([
 /** Over a window, these give a value of their first argument. */
 const PICKING = oneOf("lag lead first_value last_value nth_value min max");
 /** These give one of their arguments. */
-const CHOOSING = oneOf("min max coalesce ifnull");
-/** After these, parentheses are no call. */
-const BEFORE_OPERAND =
-  /^(?:|[-+*/%<>=!|&~(,.]+|select|distinct|where|having|on|by|and|or|not|when|then|else)$/;
+const CHOOSING = oneOf("min max coalesce ifnull nullif");
 const FIELD_CHARS_MAX = 500;
 const COLUMN_FIELDS_MAX = 16;
+/** Each use may cost a query. Beyond so many, only times and booleans are followed, for their comparisons. */
 const USES_MAX = 200;
 
 /** The uses of fields in one statement. */
@@ -54,6 +57,8 @@ export class FieldUses {
   readonly #sql: string;
   readonly #words: readonly Word[];
   readonly #scopes: Scopes;
+  /** The fields with a type that each expression gives, by its span. */
+  readonly #typed = new Map<string, Field[]>();
   /** The columns of the query being read, which the parts of a `union` share, and the place of the current one. */
   #columns: Column[] = [];
   #place = 0;
@@ -73,15 +78,31 @@ export class FieldUses {
     for (const [, places] of [...queries].sort(([one], [other]) => one - other)) this.#read(places);
   }
 
+  /** The fields with a type that one side of a comparison gives. */
+  fieldsOf({ span, column }: Side): readonly Field[] {
+    if (column === undefined) return this.#typed.get(`${span}`) ?? [];
+    const fields = this.#scopes.columnsAt(span[0])[column.place]?.fields ?? [];
+    return [...fields].filter(({ type }) => type !== undefined);
+  }
+
+  /** The number of columns of the subquery or of the table that begins at an index; 0 if that is not known. */
+  readonly columnCount = (first: number): number => this.#scopes.columnsAt(first).length;
+
+  get #isFull(): boolean {
+    return this.all.length >= USES_MAX;
+  }
+
   #read(places: readonly number[]): void {
     this.#columns = [];
     for (const i of places) {
       const { text, name, clause, select, value } = this.#words[i] as Word;
       if (text === "select") this.#place = 0;
-      const isLast = clause === "select" && /^(?:|[,)]|from|union)$/.test(this.#text(i + 1));
+      const isLast =
+        clause === "select" &&
+        /^(?:|[,)]|from|where|union|intersect|except)$/.test(this.#text(i + 1));
       const qualifier = this.#text(i - 1) === "." ? this.#words[i - 2]?.name : undefined;
       const isAlias = isLast && !BEFORE_OPERAND.test(this.#text(i - 1));
-      if (!isAlias && this.all.length < USES_MAX) this.#visit(i, qualifier);
+      if (!isAlias) this.#visit(i, qualifier);
       if (!isLast) continue;
       for (const ended of text === "*"
         ? this.#scopes.all(select, qualifier)
@@ -136,7 +157,8 @@ export class FieldUses {
     const isKeyword = this.#text(i + 1) === "by" || clause === "limit";
     if (column?.builtInOf !== undefined && isWhole && !isKeyword)
       this.builtIns.push({ table: column.builtInOf, sql: name });
-    for (const field of [...(column?.fields ?? [])]) this.#follow(field, qualifier ? i - 2 : i, i);
+    for (const field of [...(column?.fields ?? [])])
+      if (!this.#isFull || field.type !== undefined) this.#follow(field, qualifier ? i - 2 : i, i);
   }
 
   #noteForeign(select: number, name: string): void {
@@ -183,6 +205,7 @@ export class FieldUses {
 
   /** Follows a field outwards, and notes its uses on the way. */
   #follow(field: Field, from: number, to: number): void {
+    if (field.type !== undefined) this.#typed.getOrInsert(`${[from, to]}`, []).push(field);
     const [before, after] = [this.#text(from - 1), this.#text(to + 1)];
     const isPath = after.startsWith("->");
     if (!isPath && (before === "||" || after === "||" || before.startsWith("->"))) return;
@@ -229,7 +252,7 @@ export class FieldUses {
       )
         this.#note(field, clause === "order" ? "order" : "equal");
     } else if (/^(?:then|else) (?:when|else|end)$/.test(`${before} ${after}`))
-      this.#follow(field, open, close);
+      this.#follow({ ...field, isMixed: true }, open, close);
     else if (/^(?:[(,]|distinct) (?:[,)]|as)$/.test(`${before} ${after}`)) {
       const isConstant = ({ text, value }: Word): boolean => text === "," || value !== undefined;
       const others = [...this.#words.slice(open + 1, from), ...this.#words.slice(to + 1, close)];
@@ -243,13 +266,14 @@ export class FieldUses {
       else if (
         before === "(" &&
         PASSING.has(call) &&
+        !(CHOOSING.has(call) && hasOwnSpelling(field)) &&
         this.#words.slice(to + 1, close).every(isConstant)
       )
         this.#widen(field, [from, to], [open - 1, close]);
       else if (PICKING.has(call) && before === "(" && field.type !== undefined)
         this.#follow(field, open - 1, this.#endOfCall(close));
       else if (CHOOSING.has(call) || (call === "iif" && before === ","))
-        this.#follow(field, open - 1, close);
+        this.#follow({ ...field, isMixed: true }, open - 1, close);
       else if (before + after === "()" && BEFORE_OPERAND.test(call))
         this.#follow(field, open, close);
     }
@@ -264,6 +288,6 @@ export class FieldUses {
   }
 
   #note(field: Field, kind: Use["kind"], sides: readonly Operand[] = []): void {
-    this.all.push({ field, kind, sides });
+    if (!this.#isFull) this.all.push({ field, kind, sides });
   }
 }

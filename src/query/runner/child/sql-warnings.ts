@@ -10,7 +10,7 @@ import {
   WHOLE_NUMBER,
   warningAbout,
 } from "../../operators/mod.ts";
-import type { Field } from "./sql-scopes.ts";
+import { type Field, hasOwnSpelling } from "./sql-scopes.ts";
 import { unmarked } from "./sql-text.ts";
 import type { FieldUse } from "./sql-uses.ts";
 import { type Operand, sqlOf } from "./sql-words.ts";
@@ -56,9 +56,8 @@ export function warningsByValues(
 }
 
 /** Times and booleans sort rightly, and what they are compared with is converted. */
-const mayMislead = ({ field: { type }, kind }: FieldUse): boolean =>
-  kind === "compute" ||
-  !(type === "time" || type === "date" || type === "instant" || type === "boolean");
+const mayMislead = ({ field, kind }: FieldUse): boolean =>
+  kind === "compute" || !hasOwnSpelling(field);
 
 /** Empty after an error, which the statement itself may never meet. */
 export function firstRow(

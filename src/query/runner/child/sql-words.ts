@@ -81,21 +81,27 @@ export interface Operand {
   readonly test?: string;
 }
 
-const COMPARING = /^(?:[<>=!]=|[<>=]|<>|is|in|between)$/;
+/** After these, an operand begins, so parentheses are no call and a name is no alias. */
+export const BEFORE_OPERAND =
+  /^(?:|[-+*/%<>=!|&~(,.]+|select|distinct|where|having|on|by|and|or|not|is|between|case|when|then|else)$/;
+/** The words that compare their neighbours. */
+export const COMPARING = /^(?:[<>=!]=|[<>=]|<>|is|in|between)$/;
 const BOUNDARY =
-  /^(?:,|and|or|not|when|then|else|as|on|by|select|from|where|group|having|order|limit|window|union|except|intersect|join|left|right|inner|cross|full|asc|desc|collate|natural|using|nulls|like|glob|regexp|isnull|notnull|escape)$/;
+  /^(?:[,;]|and|or|not|when|then|else|as|on|by|select|from|where|group|having|order|limit|window|union|except|intersect|join|left|right|inner|cross|full|asc|desc|collate|natural|using|nulls|like|glob|regexp|isnull|notnull|escape)$/;
 const OPERAND_WORDS_MAX = 100;
 
-/** Whether the side of a comparison was read to its end. */
-export const isWholeOperand = (words: readonly Word[]): boolean => words.length < OPERAND_WORDS_MAX;
-
 /** The words from an index on, forwards or backwards, that bind more tightly than a comparison. */
-function operandAt(words: readonly Word[], first: number, step: 1 | -1): readonly Word[] {
+export function operandAt(
+  words: readonly Word[],
+  first: number,
+  step: 1 | -1,
+  wordsMax = OPERAND_WORDS_MAX,
+): readonly Word[] {
   const group = words[first]?.group;
   const found: Word[] = [];
   for (
     let at = first;
-    at !== group?.open && at !== group?.close && found.length < OPERAND_WORDS_MAX;
+    at !== group?.open && at !== group?.close && found.length < wordsMax;
     at += step
   ) {
     const word = words[at];

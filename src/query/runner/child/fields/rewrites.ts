@@ -1,10 +1,6 @@
 // Rewrites a statement where SQLite would otherwise read its fields differently from other databases.
 
-import { excerptOf, sqlTime } from "../../../operators/mod.ts";
-import type { Field } from "../sql-scopes.ts";
-import { unmarked } from "../sql-text.ts";
-import type { FieldUse } from "../sql-uses.ts";
-import { isWholeOperand, type Word, wordsOf } from "../sql-words.ts";
+import { type Word, wordsOf } from "../sql-words.ts";
 
 /** A statement, and what its author should know. */
 export interface Rewritten {
@@ -13,13 +9,14 @@ export interface Rewritten {
 }
 
 /** Replaces the text from `at` to `end`. */
-interface Edit {
+export interface Edit {
   readonly at: number;
   readonly end: number;
   readonly text: string;
 }
 
-function edited(sql: string, edits: readonly Edit[]): string {
+/** Applies edits that do not overlap. Those at one place keep their order. */
+export function edited(sql: string, edits: readonly Edit[]): string {
   let [result, done] = ["", 0];
   for (const { at, end, text } of edits.toSorted((one, other) => one.at - other.at)) {
     result += sql.slice(done, at) + text;
@@ -31,82 +28,6 @@ function edited(sql: string, edits: readonly Edit[]): string {
 const isColumn = (words: readonly Word[]): boolean =>
   words.length <= 3 &&
   words.every(({ text, value }) => value === undefined && /^[\p{L}_"`[.]/u.test(text));
-
-/** Where a use's own side of its comparison stands. */
-const placeOf = (words: readonly Word[] = []): string => `${words[0]?.at} ${words.length}`;
-
-/** Reads what a time or a boolean is compared with as such a value, and warns where the two sides cannot be alike. */
-export function withTypedComparisons(sql: string, uses: readonly FieldUse[]): Rewritten {
-  const fields = new Map(
-    uses.map(({ field, sides }) => [placeOf(sides.find(({ test }) => !test)?.words), field]),
-  );
-  const edits = new Map<number, readonly Edit[]>();
-  const warnings = new Set<string>();
-  for (const { field, sides } of uses)
-    for (const { words, test } of sides) {
-      const [first, last] = [words[0], words.at(-1)];
-      if (!test || first === undefined || last === undefined || !isWholeOperand(words)) continue;
-      const [constant, other] = [
-        words.length === 1 ? first.value : undefined,
-        fields.get(placeOf(words)),
-      ];
-      const unlike = isDateSum(field, words) ? DATE_SUM : unlikeness(field, constant, other);
-      if (unlike !== undefined)
-        warnings.add(
-          `Field ${field.written} of ${unmarked(field.table)} is a ${field.type === "instant" ? "time" : field.type}, but is compared with ${unlike}`,
-        );
-      const [open, close] = conversionOf(field, constant, other) ?? [];
-      if (open !== undefined && close !== undefined)
-        edits.set(first.at, [
-          { at: first.at, end: first.at, text: open },
-          { at: last.end, end: last.end, text: close },
-        ]);
-    }
-  return { sql: edited(sql, [...edits.values()].flat()), warnings: [...warnings] };
-}
-
-const DATE_SUM = "a sum, in which a date counts as its year: write date('now', '-7 days')";
-const isTime = ({ type }: Field): boolean =>
-  type === "time" || type === "date" || type === "instant";
-
-const isDateSum = (field: Field, [first, ...others]: readonly Word[]): boolean =>
-  isTime(field) &&
-  /^(?:current_date|current_timestamp|date|datetime|date_trunc|'.*)$/.test(first?.text ?? "") &&
-  others.some(({ text, group }) => group === first?.group && /^[-+]$/.test(text));
-
-/** The call around the other side of a field's comparison. A column of the same type needs none, so a join keeps its index. */
-function conversionOf(
-  field: Field,
-  constant: Word["value"],
-  other: Field | undefined,
-): readonly [open: string, close: string] | undefined {
-  const { type, order = "" } = field;
-  // `is true` has a meaning of its own.
-  if (type === "boolean")
-    return typeof constant === "string" ? [" compared_flag(", ")"] : undefined;
-  // Of two spellings of times, the shorter is converted.
-  const rankOf = (one: Field | undefined): number =>
-    ["date", "time", "instant"].indexOf(one?.type ?? "");
-  if (rankOf(field) <= rankOf(other)) return undefined;
-  return [" compared_time(", `, '${type}', '${order}')`];
-}
-
-/** Describes the other side of a field's comparison if it cannot be read as the field's type. */
-function unlikeness(
-  { type, order }: Field,
-  constant: Word["value"],
-  other: Field | undefined,
-): string | undefined {
-  if (type === "instant") return undefined;
-  if (type === "number" && (other?.type === "text" || other?.type === "json"))
-    return `${other.written} of ${unmarked(other.table)}, which is ${other.type}`;
-  if (constant === undefined || constant === "") return undefined;
-  const isRead =
-    type === "boolean"
-      ? typeof constant !== "string" || /^(?:true|false|[01])$/i.test(constant)
-      : (type !== "time" && type !== "date") || sqlTime(constant, order) !== undefined;
-  return isRead ? undefined : `${excerptOf(constant)}, which is none`;
-}
 
 const AGGREGATE =
   /^(?:count|sum|total|avg|min|max|median|percentile\w*|stddev\w*|group_concat|string_agg|json_group_\w+)$/;

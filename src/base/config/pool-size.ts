@@ -10,6 +10,8 @@ export const FRESH_BYTES = 72 * MIB;
 const WARM_BYTES = 160 * MIB;
 /** The least memory within which a node promises to stay. */
 export const SMALL_NODE_BYTES = 512 * MIB;
+/** The compiled code of a process that serves one kind of load. */
+const CODE_BYTES = 16 * MIB;
 const BUCKET_THREAD_BYTES = 12 * MIB;
 
 /** The part of the configuration that determines the sizes. */
@@ -34,10 +36,13 @@ export function poolSizeOf(config: PoolSettings): PoolSize {
   const limitBytes = config.memoryBytes;
   const runtimeBytes =
     limitBytes >= SMALL_NODE_BYTES ? WARM_BYTES : Math.min(FRESH_BYTES, (limitBytes * 3) / 8);
+  const marginBytes = marginBytesOf(limitBytes);
   return {
     limitBytes,
     processBytes: runtimeBytes + (config.bucket === undefined ? 0 : BUCKET_THREAD_BYTES),
-    marginBytes: marginBytesOf(limitBytes),
+    marginBytes,
+    // An eighth of the memory always stays free.
+    lentBytes: Math.max(0, Math.min(CODE_BYTES, marginBytes - Math.ceil(limitBytes / 8))),
     isEnforced: config.refusesForMemory,
   };
 }

@@ -72,6 +72,8 @@ export interface PoolSize {
   readonly processBytes: number;
   /** What a full pool leaves to requests, queries, garbage and the kernel. */
   readonly marginBytes: number;
+  /** The part of a small node's margin that compiled code may use, since the collector drops it near the limit. */
+  readonly lentBytes?: number;
   /** False: nothing is refused or evicted for memory. */
   readonly isEnforced: boolean;
 }
@@ -167,7 +169,8 @@ export class MemoryPool {
 
   /** What is set aside for the process now. */
   get processBytes(): number {
-    return Math.max(this.measuredBytes, this.size.processBytes + this.#threadBytes);
+    const { lentBytes = 0, processBytes } = this.size;
+    return Math.max(this.measuredBytes - lentBytes, processBytes + this.#threadBytes);
   }
 
   /** Whether it is time to tell the operator. */

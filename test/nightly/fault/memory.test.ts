@@ -29,7 +29,8 @@ test("a node with a full pool stays within 256 MiB, and so does its next start",
       "ayder_memory_pool_bytes",
     ]);
     expect(processBytes).toBeGreaterThan(40 << 20);
-    expect(processBytes + poolBytes).toBeLessThanOrEqual(200 << 20);
+    // Compiled code may use 16 MiB of the margin.
+    expect(processBytes + poolBytes).toBeLessThanOrEqual(216 << 20);
   }
   await using again = await start(dataDir);
   expect(again.peak.mib).toBeWithin(80, 256);

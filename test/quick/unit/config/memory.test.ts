@@ -96,10 +96,22 @@ test("RF_MEMORY_BYTES states a hidden limit, and raises none", () => {
     limitBytes: 512 * MIB,
     processBytes: 160 * MIB,
     marginBytes: 64 * MIB,
+    lentBytes: 0,
     isEnforced: true,
   });
   expect(sizeWith(512, "OFF").isEnforced).toBe(false);
   expect(() => sizeWith(512, "0")).toThrow("such as 512MiB");
+});
+
+test("compiled code takes nothing from the pool of a small node", () => {
+  const poolMib = (mib: number, measuredMib: number) => {
+    const pool = new MemoryPool(poolSizeOf(load(mib).config));
+    pool.measuredBytes = measuredMib * MIB;
+    return pool.fullBytes / MIB;
+  };
+
+  expect([50, 88, 104].map((mib) => poolMib(256, mib))).toEqual([128, 128, 112]);
+  expect([160, 176].map((mib) => poolMib(512, mib))).toEqual([272, 256]);
 });
 
 test("only a setting that cannot fit gets a warning", () => {

@@ -90,6 +90,15 @@ test.each([
   ["select day = '2024-05-01T00:00Z' first from orders limit 1", [[1]]],
   ["select day from orders where id = 1 union all select 'total'", [["2024-05-01"], ["total"]]],
   ["select day from orders intersect select '2024-05-01'", [["2024-05-01"]]],
+  ["select distinct paid = 'true' from orders", [[1], [0], [null]]],
+  ["select count(distinct day = at) from orders", [[1]]],
+  ["select coalesce(day, 7), coalesce(day, 'none') from orders where id = 3", [[7, "none"]]],
+  [`select lag(at, 1, '2024-03-30T09:00Z') over (order by id) < at from orders limit 1`, [[1]]],
+  ["select day from orders where id = 1 except select date('2024-05-01')", []],
+  [
+    "select max(day) from orders union all select max(at) from orders",
+    [["2024-05-02"], ["2024-04-01 12:00:00"]],
+  ],
   ["select tags->>0 from orders where tags is not null", [["a"]]],
   ["select login from orders o join users u on o.id = u.id", [["ann"], ["cat"]]],
   ["select login from orders join users using (id)", [["ann"], ["cat"]]],
@@ -180,6 +189,13 @@ test.each([
   `coalesce(day, at) = ${DAY}`,
   `iif(id = 1, ${DAY}, at) = '2024-05-01'`,
   `id = 1 and ${AT} between (select min(at) from orders) and (select min(at) from orders)`,
+  `iif(id = 1, ${AT}, at) || '' = '2024-03-30 23:30:00'`,
+  `id = 1 and (select distinct at = ${AT}) and (select all paid = 'true')`,
+  `id = 1 and datetime(at, '+' || id || ' hours') = '2024-03-31T00:30Z'`,
+  `coalesce(nullif(paid, 'false'), at = ${AT} and at = ${AT})`,
+  "paid = not false",
+  "id = 1 and coalesce(at, 'never') <> 'never' and nullif(at, 'n/a') = at",
+  `at in (select at from orders where 0 union select ${AT} || '')`,
   `at = (select ${AT} where ${"1 = 1 and ".repeat(40)} 1)`,
   `${"id < 9 and ".repeat(250)} at = ${AT}`,
 ])("times and booleans are compared as such in %s", async (condition) => {
@@ -220,6 +236,7 @@ test.each([
   ["select tags[1] from orders", /Write list->>1/],
   ["select city from orders natural join users", /name the fields with using/],
   ["select id from orders, json_each(tags)", /ambiguous column name: id/],
+  ["select city from orders natural join (select 1 as id)", /natural join would compare/],
   ["select login from orders", /did you mean actor\.login\?/],
   ["select id from orders, users", /field of orders and of users/],
   ["select date_trunc('eon', at) from orders", /must be one of year/],
@@ -242,12 +259,31 @@ test.each([
   ],
   ["select price as id from orders where id > 1", /In where, id means the field/],
   ["select id from orders where at > current_date - 7", /a date counts as its year/],
+  ["select at from orders intersect select '2024-03-30T23:30Z'", /intersect takes it as a string/],
+  ["select day d from orders except select at as t from orders", /except takes it as a string/],
+  ["select '2024-05-01T00:00Z' union select day from orders", /union takes it as a string/],
   [
-    "select at from orders intersect select '2024-03-30T23:30Z'",
-    /intersect compares it as a string/,
+    "with a as (select day from orders), b as (select at from orders) select * from a except select * from b",
+    /except takes it as a string/,
   ],
-  ["select day d from orders except select at as t from orders", /except compares it as a string/],
-  ["select '2024-05-01T00:00Z' union select day from orders", /union compares it as a string/],
+  [
+    "select 1 from (select at t from orders) join (select day t from orders) using (t)",
+    /has the types time and date/,
+  ],
+  [
+    "select 1 from (select at t from orders) natural join (select day t from orders)",
+    /has the types time and date/,
+  ],
+  [
+    "select 1 from orders join (select login as id from users) using (id)",
+    /has the types number and text/,
+  ],
+  ["select 1 from orders join (select '2024-03-30T23:30Z' at) using (at)", /types time and text/],
+  ["select 'x' union select day from orders except select '2024-05-01T00:00Z'", /except takes it/],
+  [
+    "select distinct d from (select day d from orders union all select at from orders)",
+    /union all takes it/,
+  ],
   ["select prise from orders, empty", /did you mean price/],
   ["select key from orders", /built-in one, which hides the field/],
   ["select value->>'city' from orders", /has the path city.*did you mean City/],
@@ -289,4 +325,25 @@ test("a subquery that looks a field up does not read all pairs", async () => {
     "select count((select max(b.offset) from more b where b.id = a.id)) from many a",
   );
   expect(most.rows).toEqual([[1]]);
+});
+
+test("comparisons of times keep their indexes", async () => {
+  const visit = (_, i) => {
+    const at = new Date(Date.UTC(1970, 0, 1 + i, 6)).toISOString();
+    return { user: i >> 1, at, day: at.slice(0, 10) };
+  };
+  await store("visits", Array.from({ length: 40_000 }, visit));
+  const latest = "from visits b where b.user = a.user";
+  for (const [statement, count] of [
+    [`select count(*) from visits a where at in (select max(at) ${latest})`, 20_000],
+    [`select count(*) from visits a where day in (select max(at) ${latest})`, 0],
+    [
+      `with x as (select coalesce(day, '2024-05-01') d, count(*) from visits group by 1)
+       select count(*) from x join x y on x.d = y.d`,
+      40_000,
+    ],
+  ]) {
+    const { message, rows } = await sql(statement);
+    expect([message, rows]).toEqual([undefined, [[count]]]);
+  }
 });

@@ -1,5 +1,6 @@
 // Lists every place where a statement compares values, in whichever form SQL has for that: operators, `between`, `in`, `case`,
-// row values, `nullif`, `min` and `max`, and the parts of a compound query.
+// row values, `nullif`, `min` and `max`, and the parts of a compound query. It also lists where a statement chooses one of several
+// values, as `coalesce` does, since the result can only be compared if they are alike.
 
 import { BEFORE_OPERAND, COMPARING, operandAt, type Word } from "./sql-words.ts";
 
@@ -9,21 +10,24 @@ export type Span = readonly [first: number, last: number];
 /** One of the values that are compared with each other. */
 export interface Side {
   readonly span: Span;
-  /** Set if the span is a subquery or a table, of whose columns this one is compared. */
+  /** Set if the span is a subquery, a table or a `select` with `*`, of whose columns this one is compared. */
   readonly column?: { readonly place: number; readonly count: number };
 }
 
 /** Values that are compared with each other. Row values give one comparison for each of their places. */
 export interface Comparison {
   readonly sides: readonly Side[];
-  /** Set for a column of a compound query, such as `union`. */
+  /** Set for a column of a compound query, such as `union all`. */
   readonly compound?: string;
+  /** Set if one of the values becomes a result, without being compared here. */
+  readonly isChoice?: true;
 }
 
-/** The number of columns of the subquery or table that begins at an index; 0 if that is not known. */
+/** The number of columns of the `select`, subquery or table that begins at an index; 0 if that is not known. */
 type ColumnCount = (first: number) => number;
 
-const COMPOUND = /^(?:union|intersect|except)$/;
+/** The words that join the parts of a compound query. */
+export const COMPOUND = /^(?:union|intersect|except)$/;
 const bindsTightly = (operator: string): boolean => /^[<>]=?$/.test(operator);
 
 /** The comparisons of a statement that SQLite has accepted. */
@@ -31,6 +35,11 @@ export function comparisonsOf(words: readonly Word[], columnCount: ColumnCount):
   const finder = new Finder(words, columnCount);
   return [...words.keys()].flatMap((i) => finder.at(i));
 }
+
+const choiceOf = (spans: readonly Span[]): Comparison => ({
+  sides: spans.map((span) => ({ span })),
+  isChoice: true,
+});
 
 class Finder {
   readonly #words: readonly Word[];
@@ -48,14 +57,8 @@ class Finder {
   at(i: number): Comparison[] {
     const [before, text, after] = [this.#text(i - 1), this.#text(i), this.#text(i + 1)];
     if (COMPOUND.test(text)) return this.#ofCompound(i);
-    if (text === "case" && after !== "when") {
-      const whens = this.#members.get(i)?.filter((at) => this.#text(at) === "when") ?? [];
-      return this.#byPlace([i, ...whens].map((at) => this.#after(at)));
-    }
-    if (/^(?:nullif|min|max)$/.test(text) && after === "(") {
-      const items = this.#items(i + 1);
-      return items.length > 1 ? this.#byPlace(items) : [];
-    }
+    if (text === "case") return this.#ofCase(i);
+    if (after === "(" && !COMPARING.test(text)) return this.#ofCall(text, i + 1);
     // `is distinct from` has two comparing words.
     if (!COMPARING.test(text) || before === "distinct") return [];
     const left = this.#before(before === "not" ? i - 1 : i);
@@ -75,6 +78,36 @@ class Finder {
     return this.#words[i]?.text ?? "";
   }
 
+  #ofCase(i: number): Comparison[] {
+    const after = (keyword: RegExp): Span[] =>
+      (this.#members.get(i) ?? [])
+        .filter((at) => keyword.test(this.#text(at)))
+        .map((at) => this.#branchAfter(at));
+    const tested = this.#text(i + 1) === "when" ? [] : [this.#branchAfter(i), ...after(/^when$/)];
+    return [...this.#byPlace(tested), choiceOf(after(/^(?:then|else)$/))];
+  }
+
+  /** The whole expression after a keyword of `case`. */
+  #branchAfter(i: number): Span {
+    const { group } = this.#words[i + 1] as Word;
+    const isEnd = (at: number): boolean =>
+      this.#words[at]?.group === group && /^(?:when|then|else)$/.test(this.#text(at));
+    let end = i + 1;
+    while (end < group.close && !isEnd(end)) end += 1;
+    return [i + 1, end - 1];
+  }
+
+  #ofCall(name: string, open: number): Comparison[] {
+    if (!/^(?:nullif|min|max|coalesce|ifnull|iif|lag|lead)$/.test(name)) return [];
+    const items = this.#items(open);
+    if (items.length < 2) return [];
+    if (/^(?:min|max)$/.test(name)) return this.#byPlace(items);
+    // `nullif` counts as a choice, since its second value is often a placeholder such as 'n/a'.
+    // Neither the condition of `iif` nor the distance of `lag` becomes a result.
+    const other = name === "iif" ? 0 : /^l/.test(name) ? 1 : -1;
+    return [choiceOf(items.filter((_, i) => i !== other))];
+  }
+
   #endOfOperator(i: number): number {
     const last = this.#text(i + 1) === "not" && this.#text(i) === "is" ? i + 1 : i;
     return this.#text(last + 1) === "distinct" ? last + 2 : last;
@@ -91,7 +124,7 @@ class Finder {
 
   #withoutAlias([first, last]: Span): Span {
     const [before, text] = [this.#text(last - 1), this.#text(last)];
-    if (last === first || /^(?:\)|end)$/.test(text)) return [first, last];
+    if (last <= first || /^(?:\)|end)$/.test(text)) return [first, last];
     if (before === "as") return [first, last - 2];
     return [first, BEFORE_OPERAND.test(before) || before === "over" ? last : last - 1];
   }
@@ -124,11 +157,14 @@ class Finder {
 
   /** @param rows The subquery or table after `in`. */
   #byPlace(values: readonly Span[], rows?: Span): Comparison[] {
-    const operands = values.map((span) => {
-      const isQuery = this.#isInParentheses(span) && this.#isQuery(span[0]);
-      const items = this.#isInParentheses(span) && !isQuery ? this.#items(span[0]) : [span];
-      return { span, items, count: isQuery ? this.#columnCount(span[0]) : items.length };
-    });
+    // An operand that begins with `not` is read as empty. It is a boolean already.
+    const operands = values
+      .filter(([first, last]) => first <= last)
+      .map((span) => {
+        const isQuery = this.#isInParentheses(span) && this.#isQuery(span[0]);
+        const items = this.#isInParentheses(span) && !isQuery ? this.#items(span[0]) : [span];
+        return { span, items, count: isQuery ? this.#columnCount(span[0]) : items.length };
+      });
     const count = operands.reduce((most, one) => Math.max(most, one.count), 1);
     return Array.from({ length: count }, (_, place) => {
       const column = { place, count };
@@ -140,10 +176,10 @@ class Finder {
     });
   }
 
-  /** Pairs the columns of the first `select` with those of the one after an operator. */
+  /** Lists each column of the `select` after an operator with those of the parts before it. */
   #ofCompound(operator: number): Comparison[] {
     const members = this.#members.get((this.#words[operator] as Word).group.open) ?? [];
-    const columnsAfter = (from: number): Span[] => {
+    const columnsAfter = (from: number): Side[] => {
       const select = members.find((at) => at >= from && this.#text(at) === "select");
       if (select === undefined) return [];
       const isEnd = (at: number): boolean =>
@@ -151,11 +187,24 @@ class Finder {
       const { close } = (this.#words[select] as Word).group;
       const end = members.find(isEnd) ?? (close < 0 ? this.#words.length : close);
       const open = /^(?:distinct|all)$/.test(this.#text(select + 1)) ? select + 1 : select;
-      return this.#split(open, end, members).map((span) => this.#withoutAlias(span));
+      const items = this.#split(open, end, members);
+      if (items.every(([, last]) => this.#text(last) !== "*"))
+        return items.map((span) => ({ span: this.#withoutAlias(span) }));
+      const count = this.#columnCount(select);
+      return Array.from({ length: count }, (_, place) => ({
+        span: [select, end - 1],
+        column: { place, count },
+      }));
     };
-    const [first, own] = [columnsAfter(0), columnsAfter(operator)];
-    if (first.length !== own.length) return [];
-    const compound = this.#text(operator);
-    return first.map((span, i) => ({ sides: [{ span }, { span: own[i] as Span }], compound }));
+    const operators = members.filter((at) => COMPOUND.test(this.#text(at)));
+    const kindAt = (at = -2): string =>
+      this.#text(at + 1) === "all" ? "union all" : this.#text(at);
+    const [place, compound] = [operators.indexOf(operator), kindAt(operator)];
+    // The next operator of the same kind lists all of these again.
+    if (kindAt(operators[place + 1]) === compound) return [];
+    const parts = [0, ...operators.slice(0, place + 1)].map(columnsAfter);
+    const own = parts.at(-1) ?? [];
+    const whole = parts.filter(({ length }) => length === own.length);
+    return own.map((_, i) => ({ sides: whole.map((part) => part[i] as Side), compound }));
   }
 }

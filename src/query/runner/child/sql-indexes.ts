@@ -23,11 +23,14 @@ function planOf(database: DatabaseSync, sql: string): Step[] {
 function keepsOrder(before: readonly Step[], after: readonly Step[]): boolean {
   const changed = before.filter(([, , , text], i) => text !== after[i]?.[3]);
   const isInner = ([id, parent]: Step): boolean =>
-    before.some(([other, itsParent, , text]) =>
-      other === parent
-        ? text.startsWith("CORRELATED")
-        : other < id && itsParent === parent && /^(?:SCAN|SEARCH)/.test(text),
-    );
+    before.some((step) => {
+      const [other, itsParent, , text] = step;
+      return other === parent
+        ? text.startsWith("CORRELATED") || (text.startsWith("CO-ROUTINE") && isCorrelated(step))
+        : other < id && itsParent === parent && /^(?:SCAN|SEARCH)/.test(text);
+    });
+  const isCorrelated = ([, parent]: Step): boolean =>
+    before.some(([id, , , text]) => id === parent && text.startsWith("CORRELATED"));
   // For `min` and `max`, SQLite calls a scan a search too.
   const isSearchNow = (step: Step): boolean =>
     after[before.indexOf(step)]?.[3].replace(

@@ -16,8 +16,6 @@ export interface Field {
   /** Set if it is a field's own column, or gives dates or times as one does. `instant`: as `to_time` does. */
   readonly type?: FieldColumn["type"] | "instant" | undefined;
   readonly order?: string | undefined;
-  /** Whether other values may stand in its place, as after `coalesce`. They may be spelt in any way. */
-  readonly isMixed?: boolean;
 }
 
 /** Whether a field's values have one spelling, to which whatever they are compared with must be converted. */

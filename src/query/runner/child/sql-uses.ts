@@ -17,6 +17,7 @@ export interface FieldUse extends Pick<Use, "kind"> {
   readonly sides: readonly Operand[];
 }
 
+const isTyped = ({ type }: Field): boolean => type !== undefined;
 const oneOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 const ARITHMETIC = oneOf("+ - * / %");
 const COMPUTING = oneOf(
@@ -54,11 +55,15 @@ export class FieldUses {
   readonly builtIns: Pick<Field, "table" | "sql">[] = [];
   /** The names that are no column of the tables in their `select`, with each of these tables. */
   readonly foreign: Pick<Field, "table" | "sql">[] = [];
+  /** The columns of each name that `using` or `natural` joins. */
+  readonly shared: (readonly Column[])[] = [];
   readonly #sql: string;
   readonly #words: readonly Word[];
   readonly #scopes: Scopes;
   /** The fields with a type that each expression gives, by its span. */
   readonly #typed = new Map<string, Field[]>();
+  /** The fields in each column of a `select`, by its index. */
+  readonly #selected = new Map<number, Field[][]>();
   /** The columns of the query being read, which the parts of a `union` share, and the place of the current one. */
   #columns: Column[] = [];
   #place = 0;
@@ -81,12 +86,17 @@ export class FieldUses {
   /** The fields with a type that one side of a comparison gives. */
   fieldsOf({ span, column }: Side): readonly Field[] {
     if (column === undefined) return this.#typed.get(`${span}`) ?? [];
-    const fields = this.#scopes.columnsAt(span[0])[column.place]?.fields ?? [];
-    return [...fields].filter(({ type }) => type !== undefined);
+    return this.#columnsAt(span[0])[column.place]?.filter(isTyped) ?? [];
   }
 
-  /** The number of columns of the subquery or of the table that begins at an index; 0 if that is not known. */
-  readonly columnCount = (first: number): number => this.#scopes.columnsAt(first).length;
+  /** The number of columns of the `select`, subquery or table that begins at an index; 0 if that is not known. */
+  readonly columnCount = (first: number): number => this.#columnsAt(first).length;
+
+  #columnsAt(first: number): readonly (readonly Field[])[] {
+    return (
+      this.#selected.get(first) ?? this.#scopes.columnsAt(first).map(({ fields }) => [...fields])
+    );
+  }
 
   get #isFull(): boolean {
     return this.all.length >= USES_MAX;
@@ -95,7 +105,7 @@ export class FieldUses {
   #read(places: readonly number[]): void {
     this.#columns = [];
     for (const i of places) {
-      const { text, name, clause, select, value } = this.#words[i] as Word;
+      const { text, name, clause, select, value, group } = this.#words[i] as Word;
       if (text === "select") this.#place = 0;
       const isLast =
         clause === "select" &&
@@ -103,21 +113,29 @@ export class FieldUses {
       const qualifier = this.#text(i - 1) === "." ? this.#words[i - 2]?.name : undefined;
       const isAlias = isLast && !BEFORE_OPERAND.test(this.#text(i - 1));
       if (!isAlias) this.#visit(i, qualifier);
+      if (text === "natural") this.#noteShared(select);
+      else if (this.#text(group.open - 1) === "using") this.#noteShared(select, name);
       if (!isLast) continue;
       for (const ended of text === "*"
         ? this.#scopes.all(select, qualifier)
         : [{ name: isAlias || value === undefined ? name : "", fields: [] }]) {
-        this.#add(ended.fields).name ??= ended.name;
+        this.#add(select, ended.fields).name ??= ended.name;
         this.#place += 1;
       }
     }
     this.#scopes.define(this.#words[places[0] ?? 0]?.group.open ?? -1, this.#columns);
   }
 
-  #add(fields: Iterable<Field>): Column {
+  /** Adds fields to the current column. What follows `except` is no part of the result. */
+  #add(select: number, fields: Iterable<Field>): Column {
+    const selected = this.#selected.getOrInsert(select, []);
+    selected[this.#place] = [...(selected[this.#place] ?? []), ...fields].slice(
+      0,
+      COLUMN_FIELDS_MAX,
+    );
     const column = this.#columns[this.#place] ?? { fields: new Set() };
     this.#columns[this.#place] = column;
-    for (const field of fields)
+    for (const field of this.#text(select - 1) === "except" ? [] : fields)
       if (column.fields.size < COLUMN_FIELDS_MAX) column.fields.add(field);
     return column;
   }
@@ -128,7 +146,7 @@ export class FieldUses {
 
   #isItem(from: number, to: number): boolean {
     return (
-      /^(?:,|by|select|distinct)$/.test(this.#text(from - 1)) &&
+      /^(?:,|by|select|distinct|all)$/.test(this.#text(from - 1)) &&
       /^(?:$|[,)"`[\w])/.test(this.#text(to + 1)) &&
       !/^(?:is|in|not|like|glob|between|and|or)$/.test(this.#text(to + 1))
     );
@@ -168,6 +186,15 @@ export class FieldUses {
       this.foreign.push({ table, sql: name });
   }
 
+  /** @param only The name in `using`. Without one, all names count. */
+  #noteShared(select: number, only?: string): void {
+    for (const [name, columns] of Map.groupBy(
+      this.#scopes.all(select, undefined),
+      (one) => one.name,
+    ))
+      if (columns.length > 1 && name === (only ?? name)) this.shared.push(columns);
+  }
+
   #written(from: number, to: number): string {
     return this.#sql.slice(this.#words[from]?.at, this.#words[to]?.end);
   }
@@ -193,14 +220,13 @@ export class FieldUses {
   }
 
   /** Notes a call of a date function. Its result is compared as a time, unless statements without fields rely on its text. */
-  #leaveDateCall(argument: Field, inner: Span, [first, last]: Span): void {
-    const call = this.#widened(argument, inner, [first, last]);
-    if (call === undefined) return;
-    this.dateCalls.push({ ...call, argument });
-    const name = this.#text(first);
-    const ofTrunc = truncatesToDays(this.#words[first + 2]?.value) ? "date" : "time";
+  #leaveDateCall(argument: Field, inner: Span, [first, last]: Span, isConstant: boolean): void {
+    const call = isConstant ? this.#widened(argument, inner, [first, last]) : undefined;
+    if (call !== undefined) this.dateCalls.push({ ...call, argument });
+    const [name, unit] = [this.#text(first), this.#words[first + 2]?.value];
+    const ofTrunc = unit === undefined ? undefined : truncatesToDays(unit) ? "date" : "time";
     const type = name === "date_trunc" ? ofTrunc : argument.type && RESULTS.get(name);
-    if (type !== undefined) this.#follow({ ...call, type }, first, last);
+    if (type !== undefined) this.#follow({ ...(call ?? argument), type }, first, last);
   }
 
   /** Follows a field outwards, and notes its uses on the way. */
@@ -237,7 +263,7 @@ export class FieldUses {
     const [before, after, call] = [this.#text(from - 1), this.#text(to + 1), this.#text(open - 1)];
     if (clause !== "") {
       if (!this.#isItem(from, to)) return;
-      if (clause === "select" && this.#text(select - 1) !== "except") this.#add([field]);
+      if (clause === "select") this.#add(select, [field]);
       // A subquery in an expression gives the value of its one column.
       const isValue =
         clause === "select" &&
@@ -252,12 +278,12 @@ export class FieldUses {
       )
         this.#note(field, clause === "order" ? "order" : "equal");
     } else if (/^(?:then|else) (?:when|else|end)$/.test(`${before} ${after}`))
-      this.#follow({ ...field, isMixed: true }, open, close);
+      this.#follow(field, open, close);
     else if (/^(?:[(,]|distinct) (?:[,)]|as)$/.test(`${before} ${after}`)) {
       const isConstant = ({ text, value }: Word): boolean => text === "," || value !== undefined;
       const others = [...this.#words.slice(open + 1, from), ...this.#words.slice(to + 1, close)];
-      if (DATING.has(call) && others.every(isConstant))
-        this.#leaveDateCall(field, [from, to], [open - 1, close]);
+      if (DATING.has(call))
+        this.#leaveDateCall(field, [from, to], [open - 1, close], others.every(isConstant));
       if (call === "json_extract" && before === "(") this.#notePath(field, this.#words[to + 2]);
       if (call === "min" || call === "max") this.#note(field, "order");
       if (COMPUTING.has(call) || (call === "cast" && !/text|char|lob/.test(this.#text(to + 2))))
@@ -273,7 +299,7 @@ export class FieldUses {
       else if (PICKING.has(call) && before === "(" && field.type !== undefined)
         this.#follow(field, open - 1, this.#endOfCall(close));
       else if (CHOOSING.has(call) || (call === "iif" && before === ","))
-        this.#follow({ ...field, isMixed: true }, open - 1, close);
+        this.#follow(field, open - 1, close);
       else if (before + after === "()" && BEFORE_OPERAND.test(call))
         this.#follow(field, open, close);
     }

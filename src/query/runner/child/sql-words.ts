@@ -83,11 +83,11 @@ export interface Operand {
 
 /** After these, an operand begins, so parentheses are no call and a name is no alias. */
 export const BEFORE_OPERAND =
-  /^(?:|[-+*/%<>=!|&~(,.]+|select|distinct|where|having|on|by|and|or|not|is|between|case|when|then|else)$/;
+  /^(?:|[-+*/%<>=!|&~(,.]+|select|distinct|all|where|having|on|by|and|or|not|is|between|case|when|then|else)$/;
 /** The words that compare their neighbours. */
 export const COMPARING = /^(?:[<>=!]=|[<>=]|<>|is|in|between)$/;
 const BOUNDARY =
-  /^(?:[,;]|and|or|not|when|then|else|as|on|by|select|from|where|group|having|order|limit|window|union|except|intersect|join|left|right|inner|cross|full|asc|desc|collate|natural|using|nulls|like|glob|regexp|isnull|notnull|escape)$/;
+  /^(?:[,;]|and|or|not|when|then|else|as|on|by|select|distinct|all|from|where|group|having|order|limit|window|union|except|intersect|join|left|right|inner|cross|full|asc|desc|collate|natural|using|nulls|like|glob|regexp|isnull|notnull|escape)$/;
 const OPERAND_WORDS_MAX = 100;
 
 /** The words from an index on, forwards or backwards, that bind more tightly than a comparison. */

@@ -198,6 +198,7 @@ const measure = (t) =>
     `sum(${t}qty * ${t}price)`,
     `datetime(${pick(["min", "max"])}(${t}created))`,
     `max(${t}${pick(["due", "zip"])})`,
+    `count(distinct ${condition(t)})`,
     `count(*) filter (where ${condition(t)})`,
   ]);
 const joined = () => pick(["id", "id", "city", "due", "zip", "actor.rank"]);

@@ -122,9 +122,16 @@ function objectionTo(words: readonly Word[]): string | undefined {
       (one, i) =>
         one.name === name && /^(?:as \(|\( \w)/.test(`${words[i + 1]?.text} ${words[i + 2]?.text}`),
     );
-  const isOfTable = (i: number): boolean =>
-    !isDefined(words[words.findIndex(({ text }, at) => at > i && text === "join") + 1]?.name);
-  if (words.some(({ text, clause }, i) => text === "natural" && clause === "from" && isOfTable(i)))
+  const natural = new Set(
+    words.flatMap(({ text, clause, select }) =>
+      text === "natural" && clause === "from" ? select : [],
+    ),
+  );
+  if (
+    words.some(
+      ({ name, select }, i) => natural.has(select) && isSourceAt(words, i) && !isDefined(name),
+    )
+  )
     return "A natural join would compare the built-in columns too: name the fields with using";
   // SQLite takes the brackets for the quotes of an alias.
   const item = words.find(({ text, at }, i) => /^\[\d+\]$/.test(text) && words[i - 1]?.end === at);

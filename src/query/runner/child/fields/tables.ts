@@ -224,20 +224,6 @@ function warningOfEmpty(
       ];
 }
 
-/** `using` compares its columns as they are, so their types must agree. */
-function warningOfUsing(name: string, columns: FieldTables["columns"]): string[] {
-  const types = new Set(
-    [...columns.values()]
-      .flat()
-      .flatMap((one) => (folded(one.name) === name && !one.isBlank ? one.type : [])),
-  );
-  return types.size > 1
-    ? [
-        `Field ${written(name)} has the types ${[...types].join(" and ")} in the tables that using joins, so its values may not match`,
-      ]
-    : [];
-}
-
 /** Builds the database of a statement that names fields. Throws `Refused`. */
 export function fieldTablesOf(
   sql: string,
@@ -289,6 +275,5 @@ export function fieldTablesOf(
       fields.map(({ name, type, isBlank, order }) => ({ name, type, isBlank, order })),
     );
   }
-  warnings.push(...names.shared.flatMap((name) => warningOfUsing(name, columns)));
   return { image: image.finish(), schema, columns, warnings };
 }

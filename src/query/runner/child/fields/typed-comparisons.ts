@@ -2,8 +2,8 @@
 // with such a field are converted to one spelling: that of the most exact type among them.
 
 import { excerptOf, sqlTime } from "../../../operators/mod.ts";
-import { type Comparison, comparisonsOf, type Side } from "../sql-comparisons.ts";
-import { type Field, hasOwnSpelling } from "../sql-scopes.ts";
+import { COMPOUND, comparisonsOf, type Side } from "../sql-comparisons.ts";
+import { type Column, type Field, hasOwnSpelling } from "../sql-scopes.ts";
 import { unmarked } from "../sql-text.ts";
 import type { FieldUses } from "../sql-uses.ts";
 import type { Word } from "../sql-words.ts";
@@ -11,14 +11,17 @@ import { type Edit, edited, type Rewritten } from "./rewrites.ts";
 
 /** A side, and what is known of it. */
 interface Compared extends Side {
-  readonly first: Word;
-  readonly last: Word;
+  /** Its words. */
+  readonly own: readonly Word[];
   readonly fields: readonly Field[];
   readonly constant: Word["value"];
 }
 
-/** The sides that lie in one span, each with the field whose spelling it gets. A subquery has one for each converted column. */
-type Conversions = (readonly [side: Compared, like: Field])[];
+/** The text before and after a value. */
+type Call = readonly [open: string, close: string];
+
+/** The sides that lie in one span, with their calls. A subquery has one for each converted column. */
+type Conversions = (readonly [side: Compared, call: Call])[];
 
 const rankOf = ({ type }: Field): number =>
   ["number", "boolean", "date", "time", "instant"].indexOf(type ?? "");
@@ -30,76 +33,101 @@ export function withTypedComparisons(
   uses: FieldUses,
 ): Rewritten {
   const conversions = new Map<string, Conversions>();
-  const warnings = new Set<string>();
-  for (const { sides: found, compound } of comparisonsOf(words, uses.columnCount)) {
-    const sides = found.map((side): Compared => {
-      const [first, last] = side.span.map((i) => words[i]) as [Word, Word];
-      const constant = first === last && side.column === undefined ? first.value : undefined;
-      return { ...side, first, last, constant, fields: uses.fieldsOf(side) };
-    });
-    const [field] = sides.flatMap(({ fields }) => fields).sort((a, b) => rankOf(b) - rankOf(a));
+  const warnings = new Set(uses.shared.flatMap(warningOfShared));
+  const comparisons = comparisonsOf(words, uses.columnCount);
+  // As `'never'` in `coalesce(shipped, 'never') = 'never'`.
+  const placeholders = new Set(
+    comparisons.flatMap(({ sides, isChoice }) =>
+      isChoice ? sides.map(({ span }) => words[span[0]]?.value) : [],
+    ),
+  );
+  for (const { sides: found, compound, isChoice } of comparisons) {
+    const [field] = found
+      .flatMap((one) => uses.fieldsOf(one))
+      .sort((a, b) => rankOf(b) - rankOf(a));
     if (field === undefined) continue;
-    for (const side of sides) {
-      const unlike =
-        compound === undefined
-          ? unlikeness(field, side, words)
-          : unlikenessInCompound(field, side, compound);
-      if (unlike !== undefined)
+    for (const one of found) {
+      const own = words.slice(one.span[0], one.span[1] + 1);
+      const constant = own.length === 1 ? own[0]?.value : undefined;
+      const side = { ...one, own, constant, fields: uses.fieldsOf(one) };
+      const isChecked = !isChoice && (constant === undefined || !placeholders.has(constant));
+      const unlike = compound
+        ? unlikenessInCompound(field, side, compound)
+        : isChecked && unlikeness(field, side);
+      if (unlike)
         warnings.add(
           `Field ${field.written} of ${unmarked(field.table)} is a ${field.type === "instant" ? "time" : field.type}, but ${unlike}`,
         );
-      if (compound === undefined && needsConversion(field, side))
-        conversions.getOrInsert(`${side.span}`, []).push([side, field]);
+      const call = compound ? undefined : conversionOf(field, side, isChoice);
+      if (call !== undefined) conversions.getOrInsert(`${side.span}`, []).push([side, call]);
     }
   }
-  return { sql: edited(sql, [...conversions.values()].flatMap(editsOf)), warnings: [...warnings] };
+  // Where nested calls begin or end together, the outer one opens first and closes last.
+  const pairs = [...conversions.values()]
+    .map(editsOf)
+    .sort(([a, aEnd], [b, bEnd]) => aEnd.at - a.at - (bEnd.at - b.at));
+  const edits = [...pairs.map(([, close]) => close), ...pairs.map(([open]) => open).reverse()];
+  return { sql: edited(sql, edits), warnings: [...warnings] };
 }
 
 /** A column of the same type needs none, so a join keeps its index. */
-function needsConversion(field: Field, { fields, constant, column }: Compared): boolean {
-  if (!hasOwnSpelling(field)) return false;
+function conversionOf(field: Field, side: Compared, isChoice = false): Call | undefined {
+  const [{ type, order = "" }, { fields, constant, own, column }] = [field, side];
+  const isAlike = fields.length > 0 && fields.every((one) => one.type === type);
+  const hasOtherRows = column !== undefined && own.some(({ text }) => COMPOUND.test(text));
+  if (!hasOwnSpelling(field) || (isAlike && !hasOtherRows)) return undefined;
+  if (type !== "boolean")
+    return [` ${isChoice ? "chosen" : "compared"}_time(`, `, '${type}', '${order}')`];
   // `is true` has a meaning of its own.
-  if (field.type === "boolean" && typeof constant === "number") return false;
-  const isAlike = ({ type, isMixed }: Field): boolean => type === field.type && !isMixed;
-  return column !== undefined || fields.length === 0 || !fields.every(isAlike);
+  return typeof constant === "number" ? undefined : [" compared_flag(", ")"];
 }
 
-const callOf = ({ type, order = "" }: Field): readonly [open: string, close: string] =>
-  type === "boolean" ? [" compared_flag(", ")"] : [" compared_time(", `, '${type}', '${order}')`];
-
 /** A subquery is converted from outside, so that its own order, limit and grouping stay as they are. */
-function editsOf(conversions: Conversions): Edit[] {
-  const [{ first, last, column }, field] = conversions[0] as Conversions[number];
-  let [open, close] = callOf(field);
+function editsOf(conversions: Conversions): readonly [open: Edit, close: Edit] {
+  const [{ own, column }, call] = conversions[0] as Conversions[number];
+  const [{ at }, { end }] = [own[0], own.at(-1)] as [Word, Word];
+  let [open, close] = call;
   if (column !== undefined) {
     const names = Array.from({ length: column.count }, (_, place) => `c${place}`);
-    const results = names.map((name, place) => {
-      const like = conversions.find(([side]) => side.column?.place === place)?.[1];
-      return like === undefined ? name : callOf(like).join(name);
-    });
-    const table = `"<compared ${first.at}>"`;
+    const results = names.map(
+      (name, place) =>
+        conversions.find(([side]) => side.column?.place === place)?.[1].join(name) ?? name,
+    );
+    const table = `"<compared ${at}>"`;
     open = ` (with ${table}(${names}) as (select * from `;
     close = `) select ${results} from ${table})`;
   }
   return [
-    { at: first.at, end: first.at, text: open },
-    { at: last.end, end: last.end, text: close },
+    { at, end: at, text: open },
+    { at: end, end, text: close },
   ];
+}
+
+/** `using` and `natural` compare their columns as they are, so the types must agree. */
+function warningOfShared(columns: readonly Column[]): string[] {
+  const fields = columns.flatMap(({ fields }) => [...fields]);
+  const types = [...new Set(fields.flatMap(({ type }) => type ?? []))];
+  const isUnknown = ({ fields }: Column): boolean =>
+    fields.size === 0 ||
+    fields.values().some(({ sql, column }) => sql !== column && /->/.test(sql));
+  if (fields.some(isTime) && columns.some(isUnknown)) types.push("text");
+  return types.length > 1
+    ? [
+        `Column ${columns[0]?.name} has the types ${types.join(" and ")} in the tables that using or natural joins, so its values may not match: join with on`,
+      ]
+    : [];
 }
 
 const isTime = (field: Field): boolean => hasOwnSpelling(field) && field.type !== "boolean";
 
-function isDateSum({ first, span }: Compared, words: readonly Word[]): boolean {
-  if (!/^(?:current_date|current_timestamp|date|datetime|date_trunc|'.*)$/.test(first.text))
-    return false;
-  const others = words.slice(span[0] + 1, span[1] + 1);
-  return others.some(({ text, group }) => group === first.group && /^[-+]$/.test(text));
-}
+const isDateSum = ([first, ...others]: readonly Word[]): boolean =>
+  /^(?:current_date|current_timestamp|date|datetime|date_trunc|'.*)$/.test(first?.text ?? "") &&
+  others.some(({ text, group }) => group === first?.group && /^[-+]$/.test(text));
 
 /** Continues a sentence about a field if a side cannot be read as the field's type. */
-function unlikeness(field: Field, side: Compared, words: readonly Word[]): string | undefined {
+function unlikeness(field: Field, side: Compared): string | undefined {
   const [{ type, order }, { constant }] = [field, side];
-  if (isTime(field) && isDateSum(side, words))
+  if (isTime(field) && isDateSum(side.own))
     return "is compared with a sum, in which a date counts as its year: write date('now', '-7 days')";
   const other = side.fields.find((one) => one.type === "text" || one.type === "json");
   if (type === "number" && other !== undefined && side.column === undefined)
@@ -115,17 +143,26 @@ function unlikeness(field: Field, side: Compared, words: readonly Word[]): strin
 /** The columns of a compound query are its result too, so they are not converted. A label such as `'total'` beside days is fine. */
 function unlikenessInCompound(
   field: Field,
-  { fields, constant }: Compared,
-  compound: NonNullable<Comparison["compound"]>,
+  { fields, constant, own, column }: Compared,
+  compound: string,
 ): string | undefined {
-  if (!hasOwnSpelling(field)) return undefined;
-  const time = constant === undefined ? undefined : sqlTime(constant, field.order);
+  if (field.type === "boolean" && /^(?:true|false)$/i.test(`${constant}`))
+    return `${compound} takes it as 1 or 0 beside the string ${constant}: write ${constant} without quotes`;
+  if (!isTime(field)) return undefined;
+  const time = typeof constant === "string" ? sqlTime(constant, field.order) : undefined;
   const isOtherSpelling =
-    field.type === "boolean"
-      ? /^(?:true|false)$/i.test(`${constant}`)
-      : time !== undefined && constant !== (field.type === "date" ? time.slice(0, 10) : time);
-  const isUnknown = constant === undefined && fields.length === 0 && compound !== "union";
-  return isOtherSpelling || isUnknown || fields.some(({ type }) => type !== field.type)
-    ? `${compound} compares it as a string with values that may be spelt otherwise: convert both columns alike, as with to_time`
+    time !== undefined && constant !== (field.type === "date" ? time.slice(0, 10) : time);
+  // The rows of the outermost `union all` are only shown.
+  const isOtherType =
+    (compound !== "union all" || own[0]?.group.open !== -1) &&
+    fields.some(({ type }) => type !== field.type);
+  const isAlike = own[0]?.text === (field.type === "date" ? "date" : "datetime");
+  const isUnknown =
+    constant === undefined &&
+    fields.length === 0 &&
+    own[0]?.text !== "null" &&
+    !(isAlike && !column);
+  return isOtherSpelling || isOtherType || (isUnknown && !compound.startsWith("union"))
+    ? `${compound} takes it as a string beside values that may be spelt otherwise: convert both columns alike, as with to_time`
     : undefined;
 }

@@ -1,9 +1,11 @@
 // Ends the backoff of a task whose schedule fires again. Firings share a key, so all later ones would wait behind that retry, and
 // its pause grows with each failure. Once it is due, the next lease merges it into the new firing, which continues its attempts.
 
+import type { PackedHeaders } from "../../../base/model/packed-headers.ts";
 import { HELD, MESSAGE_HELD_BYTES } from "../../../base/model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { LeaseGrace } from "./lease-grace.ts";
+import { fitsHeader } from "./merging.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { keyHashOf } from "./unread-record.ts";
 
@@ -25,10 +27,10 @@ export class FiringRetries {
   }
 
   /** Must be called within the entry of a firing whose key is its schedule's name, so that no node has one without the other. */
-  hasten(topicId: number, partition: number, key: Uint8Array): void {
+  hasten(topicId: number, partition: number, key: Uint8Array, headers: PackedHeaders): void {
     const [{ state, writes }, changes] = [this.#replica, this.#changes];
     for (const queue of state.queues.ofTopic(topicId)) {
-      if (queue.settings.coalesceHeader === undefined) continue;
+      if (queue.settings.coalesceHeader === undefined || !fitsHeader(queue, headers, key)) continue;
       const [job] = queue.tracked.ofKey(partition, keyHashOf(queue, key), 1);
       const nowMs = writes.entryMs;
       if (job === undefined || job.attempts === 0 || job.readyMs <= nowMs) continue;

@@ -17,7 +17,11 @@
 
 import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
-import { headerTexts, packedHeadersOf } from "../../../base/model/packed-headers.ts";
+import {
+  headerTexts,
+  type PackedHeaders,
+  packedHeadersOf,
+} from "../../../base/model/packed-headers.ts";
 import type { TrackedJob } from "../../../base/model/queue.ts";
 import { MESSAGE_HELD_BYTES } from "../../../base/model/queue-codec.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
@@ -69,9 +73,10 @@ export const mergeWindowEnd = (topic: Topic, offset: number, tuning: BrokerTunin
 
 const nameOf = (partition: number, offset: number): string => `${partition} ${offset}`;
 
-function fitsHeader({ settings }: Queue, cursor: RecordCursor, key: Uint8Array): boolean {
+/** Whether the queue's `coalesce_header` lets a job be merged. */
+export function fitsHeader({ settings }: Queue, headers: PackedHeaders, key: Uint8Array): boolean {
   if (settings.coalesceHeader === undefined) return true;
-  const [kind] = headerTexts(packedHeadersOf(cursor), [settings.coalesceHeader]);
+  const [kind] = headerTexts(headers, [settings.coalesceHeader]);
   return kind !== undefined && !kind.includes("/") && decodeText(key).startsWith(`${kind}/`);
 }
 
@@ -158,7 +163,8 @@ export class Merging {
       if (job === undefined || queue.tracked.ofKey(partition, job.keyHash, 2).length < 2) return;
       const key = bytes.subarray(keyStart, keyEnd);
       const mayMerge =
-        groupOfCopy(cursor, queue, partition, at) === undefined && fitsHeader(queue, cursor, key);
+        groupOfCopy(cursor, queue, partition, at) === undefined &&
+        fitsHeader(queue, packedHeadersOf(cursor), key);
       const read = { text: decodeLatin1(key), isFiring: isFiring(queue, cursor, key) };
       search.keys.set(nameOf(partition, at), mayMerge ? read : undefined);
     };

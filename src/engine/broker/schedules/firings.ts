@@ -29,7 +29,7 @@ import { nextPartition } from "../produce.ts";
 import type { FiringRetries } from "../queues/firing-retries.ts";
 import type { RecordRules } from "../record-rules.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { entryBytesOf, firingOf, type Schedules } from "./schedules.ts";
+import { entryBytesOf, firingOf, headersOf, type Schedules } from "./schedules.ts";
 
 /** The last firing that a topic has refused. */
 export interface RefusedFiring {
@@ -134,7 +134,7 @@ export class Firings {
     const partitionOf = (): number =>
       row.partition >= 0 ? row.partition : nextPartition(topic, key);
     writes.together(entryBytesOf(progress) + retryBytes + times.length * recordBytes, () => {
-      if (isTask) this.#retries.hasten(topic.id, partitionOf(), key);
+      if (isTask) this.#retries.hasten(topic.id, partitionOf(), key, headersOf(record));
       for (const [i, dueMs] of times.entries()) {
         const partition = partitionOf();
         const firing = this.#schedules.firing(name, record, dueMs, times[i - 1] ?? row.lastMs);

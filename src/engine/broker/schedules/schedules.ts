@@ -15,7 +15,7 @@ import {
 } from "../../../base/model/fired-timers.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { KEYED_FIXED_BYTES, KEYED_TABLE } from "../../../base/model/keyed-commands.ts";
-import { editedRecord } from "../../../base/model/packed-headers.ts";
+import { editedRecord, type PackedHeaders } from "../../../base/model/packed-headers.ts";
 import type { PlainRecord } from "../../../base/model/produce.ts";
 import { RECORD_HAS_NULL_HEADERS } from "../../../base/model/record.ts";
 import {
@@ -78,6 +78,12 @@ export interface Decided {
 /** What the HTTP API may ask. */
 export type ScheduleApi = Pick<Schedules, "get" | "list" | "count" | "view">;
 
+/** The headers of a schedule's record. */
+export const headersOf = ({ headers = NO_HEADERS, traits }: PlainRecord): PackedHeaders => ({
+  bytes: headers,
+  flags: traits?.hasNullHeaders === true ? RECORD_HAS_NULL_HEADERS : 0,
+});
+
 /**
  * The record of a firing.
  * @param previousMs -1: none. Topics judge a record without it, so that a schedule that fits once fits every time.
@@ -88,8 +94,7 @@ export function firingOf(
   eventTimeMs: number,
   previousMs = -1,
 ): PlainRecord {
-  const { key, value, headers: bytes = NO_HEADERS, traits } = record;
-  const headers = { bytes, flags: traits?.hasNullHeaders === true ? RECORD_HAS_NULL_HEADERS : 0 };
+  const [{ key, value, traits }, headers] = [record, headersOf(record)];
   const added: [string, string][] = [[SCHEDULE_HEADER, name]];
   if (previousMs >= 0) added.push([PREVIOUS_HEADER, `${previousMs}`]);
   return editedRecord(

@@ -43,6 +43,34 @@ test("a worker that waits gets each firing once, with the attempts of the one be
   expect(failing([1000], 5)).toEqual([0, 1, 2, 3, 4].map((offset) => [offset, offset + 1]));
 });
 
+test("a retry that cannot be merged keeps its backoff", () => {
+  const jobs = new Jobs({
+    isOrderedByKey: true,
+    isCoalescing: true,
+    coalesceHeader: "task",
+    backoffMs: [60_000],
+  });
+  const record = { key: encodeText("report"), value: encodeText("v") };
+  const schedule = {
+    timing: { kind: "every", everyMs: 500 },
+    missed: "last",
+    partition: -1,
+    record,
+  };
+  const schedules = [{ op: "set", topic: QUEUE.topic, name: "report", part: 0, schedule }];
+  jobs.node.broker.transact(1e6, { ...EMPTY_TRANSACTION, schedules }, () => undefined);
+  const lease = (isWaiting: boolean) => {
+    const request = { ...QUEUE, limit: 1, leaseMs: undefined, isWaiting };
+    return jobs.node.good(jobs.node.broker.queues.lease(request).leased).messages;
+  };
+
+  jobs.settle("retry", lease(true)[0].lease);
+  const endMs = jobs.node.clock.monotonicMs() + 5000;
+  jobs.node.until(() => jobs.node.clock.monotonicMs() >= endMs);
+
+  expect(lease(false)).toEqual([]);
+});
+
 test("no firing runs twice if its schedule fires again while another one is being merged", () => {
   const periodsMs = Array.from({ length: 30 }, (_, i) => 400 + 7 * i);
 

@@ -71,10 +71,16 @@ export class WorldBucket {
     trace.event("outage", `until ${this.store.downUntilMs}`);
   }
 
-  /** Lets every search end in time. A seed may draw one GET at a time, a slow bucket and a wait that is shorter than their product. */
-  speedUp(): void {
+  /**
+   * Lets every search end in time, and returns what undoes that. A seed may draw one GET at a time, a slow bucket, a short wait,
+   * and a cache that keeps too little for the next attempt.
+   */
+  speedUp(): () => void {
     const { faults } = this.store;
     this.store.faults = { ...faults, latencyMsMax: Math.min(faults.latencyMsMax, 10) };
+    return () => {
+      this.store.faults = faults;
+    };
   }
 
   /** Ends all faults. Uploads that are late still land. */

@@ -118,8 +118,8 @@ export class ClusterWorld {
   now = 0;
   isHealed = false;
   readonly #invariants: Invariants;
-  /** The nodes that have replaced a file by the records of a peer. */
-  readonly #repaired = new Set<ClusterNode>();
+  /** The last committed index at which each node replaced a file by the records of a peer. */
+  readonly #repaired = new Map<ClusterNode, number>();
   /** Errors of rejected promises, with the node that caused each. The simulation checks them after each event. */
   readonly #thrown: { readonly node: ClusterNode; readonly error: unknown }[] = [];
   readonly #afterwards: (() => void)[] = [];
@@ -149,7 +149,11 @@ export class ClusterWorld {
     this.ledger = new Ledger(
       (id) => this.clients.produces[id - 1],
       (level) => this.#memberBelow(level),
-      new OutageSigns(this.plan.tuning.broker ?? {}, () => this.now),
+      new OutageSigns(
+        this.plan.tuning.broker ?? {},
+        () => this.now,
+        () => this.nodes.map(({ replica }) => replica),
+      ),
     );
     this.ledger.sizes.hasDamage = () => this.nodes.some(({ hasRot }) => hasRot);
     const clocks = prng.fork("clocks");
@@ -223,9 +227,10 @@ export class ClusterWorld {
       this.compressed?.flip();
       // The remaining checks read everything, which would take most of a run's events with slow disks.
       for (const node of this.nodes) node.diskFactor = CHECKS_DISK_FACTOR;
-      this.bucket?.speedUp();
       this.#compactAll();
+      const slowDown = this.bucket?.speedUp();
       this.#lookAtAll();
+      slowDown?.();
       judge(this);
       this.backup?.finish((isDone, complaint) => this.until(isDone, SETTLE_MS_MAX, complaint));
       this.budgets.clear();
@@ -280,14 +285,8 @@ export class ClusterWorld {
 
   #isRot(node: ClusterNode, error: unknown): error is DamagedRecords {
     // A repair leaves out what the peer has deleted. Until the node has applied that deletion, it tells readers to retry.
-    const isBehind = (node.replica?.appliedIndex ?? 0) < this.ledger.lastIndex;
-    if (
-      error instanceof MissingOffsets &&
-      error.isRepairing &&
-      isBehind &&
-      this.#repaired.has(node)
-    )
-      return true;
+    const isBehind = (node.replica?.appliedIndex ?? 0) < (this.#repaired.get(node) ?? 0);
+    if (error instanceof MissingOffsets && error.isRepairing && isBehind) return true;
     return error instanceof DamagedRecords && !(error instanceof ColdFailure) && node.hasRot;
   }
 
@@ -322,7 +321,7 @@ export class ClusterWorld {
     // The simulation damages only one sector at a time, so the node's data is intact after it repaired the segment from a peer.
     if (event === "segment_repaired") {
       node.hasRot = false;
-      this.#repaired.add(node);
+      this.#repaired.set(node, this.ledger.lastIndex);
     }
   }
 

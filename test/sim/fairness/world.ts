@@ -60,7 +60,11 @@ class World {
     this.#ledger = new Ledger(
       (id) => this.produces[id - 1],
       () => undefined,
-      new OutageSigns(broker, () => this.#cluster.nowMs),
+      new OutageSigns(
+        broker,
+        () => this.#cluster.nowMs,
+        () => this.#cluster.nodes.map((node) => (node.hasReplica ? node.replica : undefined)),
+      ),
     );
     // With a short tail in memory, the backlog is read from the disk.
     const limits = {

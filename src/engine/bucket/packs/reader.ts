@@ -1,5 +1,5 @@
 // Answers the broker's reads and searches by time from packs, on any node. Each of them ends within `coldWaitMs`; its requests
-// go on, so that a second attempt finds their results in the cache.
+// go on, so that a second attempt finds their results, as far as the cache holds them.
 
 import { plainBytesOf } from "../../../base/model/batches/whole.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";

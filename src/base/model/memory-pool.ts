@@ -158,19 +158,16 @@ export class MemoryPool {
 
   /** The use at which growth ends. */
   get fullBytes(): number {
-    const { isEnforced, limitBytes, marginBytes } = this.size;
+    const { isEnforced, limitBytes, marginBytes, lentBytes = 0, processBytes } = this.size;
     if (!isEnforced) return Infinity;
-    const poolBytes = Math.max(
-      limitBytes - marginBytes - this.processBytes,
-      limitBytes * POOL_PART_MIN,
-    );
+    const chargedBytes = Math.max(this.measuredBytes - lentBytes, processBytes + this.#threadBytes);
+    const poolBytes = Math.max(limitBytes - marginBytes - chargedBytes, limitBytes * POOL_PART_MIN);
     return Math.floor(poolBytes) - (this.hasTenants ? 2 : 1) * RESERVED_UNITS * this.#unitBytes;
   }
 
   /** What is set aside for the process now. */
   get processBytes(): number {
-    const { lentBytes = 0, processBytes } = this.size;
-    return Math.max(this.measuredBytes - lentBytes, processBytes + this.#threadBytes);
+    return Math.max(this.measuredBytes, this.size.processBytes + this.#threadBytes);
   }
 
   /** Whether it is time to tell the operator. */

@@ -1,5 +1,6 @@
 // Verifies the files of a running node's backup on the thread for jobs, each just before it is sent. The checksums of the
 // stream cover only the transfer, so without this the node would not learn of damage that its own backup contains.
+// If the receiver does not verify the records, each file is verified again after it is sent: it may have been damaged meanwhile.
 
 import { type FileError, isUnreadable } from "../disk.ts";
 import { fileName } from "../format/files.ts";
@@ -14,11 +15,15 @@ export class BackupCheck {
   damage: FileError | undefined;
   readonly #log: SegmentLog;
   readonly #head: BackupHead;
-  /** The files that are not verified yet, by name. */
+  readonly #verifiesTwice: boolean;
+  /** The file that is being sent. */
+  #current = "";
+  /** The files that are yet to be verified, by name. */
   readonly #unchecked = new Map<string, { readonly job: DiskJob; readonly live?: LiveSegment }>();
 
   /** Must be called in the turn in which `head` was taken from the log. */
-  constructor(log: SegmentLog, head: BackupHead) {
+  constructor(log: SegmentLog, head: BackupHead, verifiesTwice: boolean) {
+    this.#verifiesTwice = verifiesTwice;
     this.#log = log;
     this.#head = head;
     const names = new Set(ownParts(head).map(({ name }) => name));
@@ -42,10 +47,21 @@ export class BackupCheck {
     return this.#unchecked.values().some(({ live }) => live?.isDamaged);
   }
 
-  /** Verifies a file of the backup. Never rejects. Returns undefined if there is nothing to wait for. */
-  verify(name: string): Promise<void> | undefined {
+  /**
+   * Must be called before each piece, and before the end. Never rejects. Returns undefined if there is nothing to wait for.
+   * @param name The file of the piece.
+   */
+  verify(name = ""): Promise<unknown> | undefined {
+    const sent = this.#current;
+    if (name === sent) return undefined;
+    this.#current = name;
+    const [again, first] = [this.#run(sent, true), this.#run(name, !this.#verifiesTwice)];
+    return again && first ? Promise.all([again, first]) : (again ?? first);
+  }
+
+  #run(name: string, isLast: boolean): Promise<void> | undefined {
     const { job, live } = this.#unchecked.get(name) ?? {};
-    this.#unchecked.delete(name);
+    if (isLast) this.#unchecked.delete(name);
     if (job === undefined || this.#log.jobs.isEnding) return undefined;
     const verified = new Promise<void>((resolve) =>
       this.#log.jobs.run(job, (error) => {

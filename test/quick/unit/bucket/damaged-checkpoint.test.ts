@@ -1,17 +1,22 @@
-// A checkpoint that meets a damaged segment has already uploaded parts, which nothing else would delete.
+// A checkpoint that meets a damaged segment must not complete. It has already uploaded parts, which nothing else would delete.
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { startBucket } from "../../../support/sim/bucket-node.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
-test("the parts of a damaged checkpoint are deleted, without a listing for each", () => {
+function nodeWithRecords() {
   const node = SimNode.ready(simDisk());
   const topic = node.topic("t");
   const prng = new Prng(1);
   const value = () => Uint8Array.from({ length: 100_000 }, () => prng.below(256));
   for (let i = 0; i < 25; i++) node.produce(topic, value());
   node.rest();
+  return node;
+}
+
+test("the parts of a damaged checkpoint are deleted, without a listing for each", () => {
+  const node = nodeWithRecords();
   node.disk.files.write("000000000002.log", 50_000, new Uint8Array(64));
   const { counts, objects } = startBucket(node, {}, { checkpointPartBytes: 8192 });
   const parts = () => [...objects.keys()].filter((key) => key.includes("/checkpoint/")).length;
@@ -22,4 +27,17 @@ test("the parts of a damaged checkpoint are deleted, without a listing for each"
 
   expect(counts.delete).toBeGreaterThan(100);
   expect(counts.list - listings).toBeLessThan(counts.delete / 4);
+});
+
+test("a file that is damaged during its upload completes no checkpoint", () => {
+  const node = nodeWithRecords();
+  const { counts, objects } = startBucket(node, {}, { checkpointPartBytes: 8192 });
+  const keys = () => [...objects.keys()].filter((key) => key.includes("/checkpoint/"));
+  const isDone = () => keys().some((key) => key.endsWith("/done"));
+  node.until(() => keys().length > 20);
+
+  node.disk.files.write("000000000001.log", 900_000, new Uint8Array(64));
+  node.until(() => counts.delete > 0 || isDone());
+
+  expect(isDone()).toBe(false);
 });

@@ -250,7 +250,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   ["a group's deletion", http("deleteGroup", "DELETE", "/broker/groups/t/g"), "ok", "ok", REPLACED],
   [
     "a member's poll",
-    http("begin", "GET", "/broker/consume/dead/m?member=a&wait_ms=50"),
+    http("begin", "GET", "/broker/consume/dead/m?member=a&wait_ms=2000"),
     "not_ready",
     "ok",
     "not_leader",

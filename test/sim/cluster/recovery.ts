@@ -13,6 +13,8 @@ import type { ClusterWorld } from "./world.ts";
 
 /** Time within which a member that has started must be a ready voter. A copy over the slowest link takes up to 10 s. */
 const RETURN_MS_MAX = 90_000;
+/** With the smallest limits, a cluster under load has 5,000 events a second. */
+const RETURN_EVENTS_MAX = 5 * RETURN_MS_MAX;
 const FILL_MS_MAX = 10_000;
 /** The share of a returning member's link that the clients' writes take at most. */
 const LOAD_SHARE = 0.15;
@@ -233,7 +235,8 @@ export class Recovery {
       const isListed = member?.incarnation === replica.self.incarnation && !member.isReturning;
       return (isListed || !isWiped) && world.voters().includes(node.id);
     };
-    world.until(isVoter, RETURN_MS_MAX, `${node.id} does not become a ready voter under load`);
+    const complaint = `${node.id} does not become a ready voter under load`;
+    world.until(isVoter, RETURN_MS_MAX, complaint, RETURN_EVENTS_MAX);
     this.counts.returns += 1;
     this.counts.copies += node.copies - before;
   }

@@ -102,8 +102,11 @@ const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
 /** The partition and the reconnection after it can outlast the time that a read waits for a majority. */
 const ANY_READ = "ok or redirect_to_leader or not_leader or no_quorum";
 
-/** The next leader has committed another entry in the place of the write, so it is safe to send again. */
-const REPLACED = "redirect_to_leader";
+/**
+ * The next leader has committed another entry in the place of the write, so it is safe to send again. The node may learn that
+ * just as it stands for election, and then knows no leader.
+ */
+const REPLACED = "redirect_to_leader or not_leader";
 
 /** A request, and the method of the broker or of its part after whose call it waits. */
 type Row = readonly [waitsIn: string, ask: (scene: Scene) => Promise<unknown>];

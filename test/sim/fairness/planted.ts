@@ -80,7 +80,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
   /** A cancel mark is removed although the backlog of its key will read the record again. */
   mark_removed_early: {
     violation: /comes back at \d+ without a dead letter/,
-    hint: 4,
+    hint: 9,
     features: { keys: true, cancels: true },
     plant: () =>
       replace(CancelMarks.prototype, {

@@ -156,7 +156,7 @@ export interface ReplicaTuning {
   // -- thresholds for repairing damaged files from peers
   /** Bytes of log entries or records in one reply to a peer that repairs a segment. */
   readonly repairAnswerBytes: number;
-  /** Milliseconds that a repair waits for a peer's reply before it asks another peer. */
+  /** Milliseconds that a repair first waits for a peer's reply before it asks another peer. */
   readonly repairAnswerMs: number;
   /** Milliseconds between a failed repair of a damaged file and the next attempt. */
   readonly repairAgainMs: number;

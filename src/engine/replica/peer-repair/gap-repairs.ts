@@ -11,6 +11,7 @@ import { Complaints } from "../../../base/lib/complaints.ts";
 import type { ArchiveRepair, LiveSegment } from "../../log/mod.ts";
 import { DiskBytes, encodeKept, type FileError, type Gap, hostOf } from "../../log/mod.ts";
 import type { ControlMessage } from "../peer-codec.ts";
+import { answerWaitMs } from "./answer-wait.ts";
 import type { Gaps, KnownGap } from "./gaps.ts";
 import { type RecordRepairOptions, readForRepair } from "./record-repairs.ts";
 
@@ -98,7 +99,7 @@ export class GapRepairs {
     const onTick = this.#onTick;
     this.#onTick = undefined;
     onTick?.();
-    const waitMs = tuning.repairAnswerMs * 2 ** Math.min(3, this.#silences);
+    const waitMs = answerWaitMs(tuning, this.#silences);
     if (this.#asked !== undefined && nowMs() - this.#asked.atMs >= waitMs) {
       this.#silences += 1;
       this.#answer("silent");

@@ -18,6 +18,7 @@ import {
 import type { PartitionOffsets } from "../partition-offsets.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
+import { answerWaitMs } from "./answer-wait.ts";
 import type { TombstoneGuard } from "./tombstone-guard.ts";
 
 /** Dependencies of the repair of damaged log files with records from peers (`RecordRepairs`). */
@@ -61,6 +62,8 @@ export class RecordRepairs {
   #asked: { readonly peer: string; readonly atMs: number } | undefined;
   #isBusy = false;
   #turn = 0;
+  /** How often all peers in turn were asked in vain during this repair. */
+  #silentRounds = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: RecordRepairOptions) {
@@ -72,11 +75,7 @@ export class RecordRepairs {
     if (this.#isBusy) return;
     const { log, nowMs, offsets } = this.#options;
     if (this.#repair !== undefined) {
-      if (
-        this.#asked === undefined ||
-        nowMs() - this.#asked.atMs >= this.#options.tuning.repairAnswerMs
-      )
-        this.#ask();
+      this.#askIfSilent();
       return;
     }
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
@@ -89,6 +88,7 @@ export class RecordRepairs {
     }
     const repair = log.repairRecords(damaged, offsets.floorOf);
     this.#repair = repair;
+    this.#silentRounds = 0;
     this.#isBusy = true;
     repair.begin((error) => {
       this.#isBusy = false;
@@ -100,6 +100,16 @@ export class RecordRepairs {
   #goOn(repair: ArchiveRepair): void {
     if (repair.wanted.length > 0) this.#ask();
     else this.#finish(repair);
+  }
+
+  /** Asks the next peer if none is asked, or the last one has not answered in time. */
+  #askIfSilent(): void {
+    const { nowMs, peers, tuning } = this.#options;
+    if (this.#asked !== undefined) {
+      if (nowMs() - this.#asked.atMs < answerWaitMs(tuning, this.#silentRounds)) return;
+      this.#silentRounds += 1 / peers().length;
+    }
+    this.#ask();
   }
 
   #ask(): void {

@@ -7,6 +7,7 @@ import { DiskBytes, type LiveSegment, type SegmentLog, type SegmentRepair } from
 import type { Intake } from "../intake.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
+import { answerWaitMs } from "./answer-wait.ts";
 import type { RecordRepairs } from "./record-repairs.ts";
 
 /** Dependencies of the repair of damaged segments from peers. */
@@ -37,6 +38,8 @@ export class Repairs {
   #asked: { readonly peer: string; readonly atMs: number } | undefined;
   #isBusy = false;
   #turn = 0;
+  /** How often all peers in turn were asked in vain during this repair. */
+  #silentRounds = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: RepairOptions) {
@@ -84,11 +87,7 @@ export class Repairs {
     if (this.#isBusy || this.#damaged.length === 0) return;
     if (this.#repair === undefined) {
       if (this.#options.nowMs() >= this.#notBeforeMs) this.#begin();
-    } else if (
-      this.#asked === undefined ||
-      this.#options.nowMs() - this.#asked.atMs >= this.#options.tuning.repairAnswerMs
-    )
-      this.#ask();
+    } else this.#askIfSilent();
   }
 
   /** Takes damaged segments off the repair queue if they were compacted or replaced meanwhile. */
@@ -124,6 +123,7 @@ export class Repairs {
     if (segment === undefined) return;
     const repair = this.#options.log.repair(segment);
     this.#repair = repair;
+    this.#silentRounds = 0;
     this.#isBusy = true;
     repair.begin((error) => {
       this.#isBusy = false;
@@ -132,6 +132,16 @@ export class Repairs {
       else if (repair.isComplete) this.#finish(repair);
       else this.#ask();
     });
+  }
+
+  /** Asks the next peer if none is asked, or the last one has not answered in time. */
+  #askIfSilent(): void {
+    const { nowMs, peers, tuning } = this.#options;
+    if (this.#asked !== undefined) {
+      if (nowMs() - this.#asked.atMs < answerWaitMs(tuning, this.#silentRounds)) return;
+      this.#silentRounds += 1 / peers().length;
+    }
+    this.#ask();
   }
 
   #ask(): void {

@@ -369,3 +369,23 @@ test("a read that waits for a damaged segment during its repair continues in the
 
   expect(cluster.wait(reading).slices).toHaveLength(5);
 });
+
+test("a repair ends although every peer takes 4 s for an answer", () => {
+  const { cluster, topic } = filled();
+  const [node, other] = cluster.followers();
+  const answers = [];
+  for (const { replica } of [cluster.leader(), other]) {
+    const { repairs } = replica.peerRepair;
+    const serve = repairs.serve.bind(repairs);
+    repairs.serve = (...asked) => answers.push([cluster.nowMs + 4000, () => serve(...asked)]);
+  }
+  node.disk.corruptSyncedSector(segmentOf(node, 1), 20_000);
+  expect(isServed(node, topic)).toBe(false);
+
+  cluster.until(() => {
+    while (answers[0]?.[0] <= cluster.nowMs) answers.shift()[1]();
+    return isRepaired(node);
+  }, 60_000);
+
+  expect(isServed(node, topic)).toBe(true);
+});

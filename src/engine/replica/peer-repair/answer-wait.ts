@@ -1,5 +1,5 @@
-// How long a repair waits for a peer. It drops an answer once it has asked the next peer, so with a fixed wait, peers whose disks
-// are all slower than that would never be heard.
+// How long a repair waits for a peer. With a fixed wait, peers whose disks are all slower than that would get ever more
+// requests, and most of their answers would come too late.
 
 import type { ReplicaTuning } from "../tuning.ts";
 

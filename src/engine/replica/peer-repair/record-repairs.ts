@@ -174,7 +174,9 @@ export class RecordRepairs {
   take(from: string, sequence: number, floor: number, kept: Uint8Array): void {
     const repair = this.#repair;
     if (repair === undefined || repair.sequence !== sequence) return;
-    if (this.#isBusy || this.#asked?.peer !== from) return;
+    // Records name their partition and offsets, so a late answer is as good. An empty one names nothing.
+    const isAsked = this.#asked?.peer === from;
+    if (this.#isBusy || (!isAsked && kept.length === 0)) return;
     this.#isBusy = true;
     const isTaken = repair.add(kept, floor, (error) => {
       this.#isBusy = false;
@@ -184,7 +186,7 @@ export class RecordRepairs {
     });
     if (isTaken) return;
     this.#isBusy = false;
-    this.#ask();
+    if (isAsked) this.#ask();
   }
 
   #finish(repair: ArchiveRepair): void {

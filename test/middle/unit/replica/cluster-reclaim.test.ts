@@ -1,12 +1,13 @@
 // How nodes of a cluster reclaim space, each on its own. A node that misses reclaimed entries is re-synced with files.
 // Damaged records are repaired from another node even after their log entries are gone.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
 import type { LiveSegment } from "../../../../src/engine/log/mod.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
+import { RecordRepairs } from "../../../../src/engine/replica/peer-repair/record-repairs.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
@@ -144,6 +145,29 @@ test.each(["follower", "leader"] as const)(
     expectWhole(cluster, topics);
   },
 );
+
+test("a repair takes records that arrive after it has asked another peer", () => {
+  const cluster = SimCluster.ready({ limits: LIMITS });
+  const topics = fill(cluster);
+  reclaim(cluster);
+  const [node] = cluster.followers();
+  const { name, middle } = archiveOf(node);
+  const { serve } = RecordRepairs.prototype;
+  const answers = [];
+  using slow = spyOn(RecordRepairs.prototype, "serve");
+  slow.mockImplementation(function (...asked) {
+    answers.push([cluster.nowMs + 4000, () => serve.apply(this, asked)]);
+  });
+  node.disk.corruptSyncedSector(name, middle);
+  expect(() => node.texts(topics.kept)).toThrow("Cannot read");
+
+  cluster.until(() => {
+    while (answers[0]?.[0] <= cluster.nowMs) answers.shift()[1]();
+    return node.hasSaid("segment_repaired");
+  }, 9000);
+
+  expectWhole(cluster, topics);
+});
 
 /** Fills `count` segments with a topic, and deletes it. */
 function fillWithDead(cluster: SimCluster, count: number): void {

@@ -88,6 +88,8 @@ const REPLICA: Choices<ReplicaTuning> = {
 
   repairAnswerBytes: [1000],
   repairAnswerMs: [700],
+  // With fewer, slow disks would not be heard.
+  repairDoublingsMax: [],
   repairAgainMs: [0, 500],
   gapRangesPerStepMax: [20],
   gapOfferWaitMs: [2000],

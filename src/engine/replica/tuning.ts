@@ -158,6 +158,8 @@ export interface ReplicaTuning {
   readonly repairAnswerBytes: number;
   /** Milliseconds that a repair first waits for a peer's reply before it asks another peer. */
   readonly repairAnswerMs: number;
+  /** How often that wait doubles while no peer replies. */
+  readonly repairDoublingsMax: number;
   /** Milliseconds between a failed repair of a damaged file and the next attempt. */
   readonly repairAgainMs: number;
   /** Pairs of partition and file that one step of the search for gaps looks at. */
@@ -247,6 +249,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
 
   repairAnswerBytes: 512 << 10,
   repairAnswerMs: 3000,
+  repairDoublingsMax: 3,
   repairAgainMs: 3000,
   gapRangesPerStepMax: 10_000,
   gapOfferWaitMs: 30_000,

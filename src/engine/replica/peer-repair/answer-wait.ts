@@ -3,8 +3,6 @@
 
 import type { ReplicaTuning } from "../tuning.ts";
 
-const DOUBLINGS_MAX = 3;
-
 /** The wait doubles with each of `silences`: the times that waiting was in vain. */
-export const answerWaitMs = ({ repairAnswerMs }: ReplicaTuning, silences: number): number =>
-  repairAnswerMs * 2 ** Math.min(DOUBLINGS_MAX, Math.floor(silences));
+export const answerWaitMs = (tuning: ReplicaTuning, silences: number): number =>
+  tuning.repairAnswerMs * 2 ** Math.min(tuning.repairDoublingsMax, Math.floor(silences));

@@ -133,7 +133,8 @@ export class SegmentReader {
       if (generation === this.#segments.generation) this.#remember(open);
       return { found: parts.map(resultOf), passedBytes: Math.max(0, walk.passedBytes) };
     };
-    return this.#walkMemory(walk) || walk.found > 0 ? end() : this.#walkDisk(walk, end);
+    if (this.#walkMemory(walk) || walk.found > 0) return end();
+    return this.#walkDisk(walk, end, limits.skipsQueue !== true);
   }
 
   #partOf(range: ReadRange): Part | undefined {
@@ -204,9 +205,9 @@ export class SegmentReader {
     }
   }
 
-  async #walkDisk(walk: Walk, end: () => FoundSet): Promise<FoundSet> {
+  async #walkDisk(walk: Walk, end: () => FoundSet, isQueued: boolean): Promise<FoundSet> {
     const disk = new DiskWalk(walk, this.files, this.#collector, this.tuning);
-    const admission = this.buffers.enter();
+    const admission = isQueued ? this.buffers.enter() : undefined;
     if (admission !== undefined) await admission;
     try {
       for (;;) {
@@ -227,7 +228,7 @@ export class SegmentReader {
       }
     } finally {
       disk.close();
-      this.buffers.leave();
+      if (isQueued) this.buffers.leave();
     }
     return end();
   }

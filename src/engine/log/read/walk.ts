@@ -21,6 +21,8 @@ export interface ReadLimits {
   readonly maxBytes: number;
   /** A read that has a record also ends once it has scanned this many bytes of unrelated data. */
   readonly maxPassedBytes?: number;
+  /** Whether it uses the disk at once, beside the `diskReadsMax` others. Its caller must limit the number of such reads. */
+  readonly skipsQueue?: boolean;
 }
 
 /** The records of a partition that a read asks for: offsets `[offset, endOffset)`, up to its limits. */

@@ -49,6 +49,8 @@ export function readForRepair(
       endOffset,
       maxRecords: Number.MAX_SAFE_INTEGER,
       maxBytes: tuning.repairAnswerBytes,
+      // A peer asks for one piece at a time, and each would wait for the whole crowd of consumers.
+      skipsQueue: true,
     });
   const found = orDamage(read);
   if (found instanceof Promise) found.then(done, () => done([]));

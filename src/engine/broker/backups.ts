@@ -76,11 +76,7 @@ export class Backups {
   }
 
   /** Starts a backup of the node's state up to the last applied log entry. Refuses with `not_ready` while one of its files is being repaired. */
-  open({
-    held,
-    skipsDamage = false,
-    verifiesTwice = false,
-  }: BackupOptions = {}): Result<BackupStream, Refusal> {
+  open({ held, skipsDamage = false }: BackupOptions = {}): Result<BackupStream, Refusal> {
     const replica = this.#replica;
     const { backupsMax, backupPieceBytes } = this.#tuning;
     if (this.running >= backupsMax)
@@ -107,7 +103,7 @@ export class Backups {
       const tables = skipsDamage ? tablesOf(replica.disk.files, files.offer) : [];
       const format = Math.max(dataFormat(replica.state.featureLevel), files.offer.format ?? 0);
       const head = referToEarlierBackups({ format, ...moment, ...files, tables }, held);
-      check = new BackupCheck(replica.log, head, verifiesTwice);
+      check = new BackupCheck(replica.log, head);
       if (check.hasKnownDamage && !skipsDamage && replica.peerRepair.canRepair) {
         check.close();
         this.#memory.push(memory);
@@ -163,7 +159,8 @@ export class Backups {
         }
         // The stream continues after damage: so one backup finds all of it, and its client can name the file.
         const verifying = isOver ? undefined : check.verify(source.partName);
-        return (verifying?.then(() => source.next()) ?? source.next()).then(
+        const read = (): Promise<Uint8Array | undefined> => source.next(check.compare);
+        return (verifying?.then(read) ?? read()).then(
           (bytes) => {
             this.bytes += bytes?.length ?? 0;
             if (bytes === undefined) close();

@@ -294,12 +294,7 @@ export type DiskJob =
       readonly isNew: boolean;
     }
   | { readonly kind: "sync_file"; readonly name: string }
-  /** Reads a whole segment, and fails if it is damaged. With `isOpen`, only the entries up to `lastIndex` must be valid. */
-  | (Omit<DeriveJob, "kind"> & { readonly kind: "verify_segment"; readonly isOpen?: boolean })
-  /** Reads a whole archive, and fails if it is damaged. */
-  | (Omit<DeriveArchiveJob, "kind"> & { readonly kind: "verify_archive" })
-  /** Reads a whole state snapshot file, and fails if it is damaged. */
-  | { readonly kind: "verify_base"; readonly name: string; readonly clusterId: string }
+  | VerifyJob
   /** Removes files that the manifest no longer lists. */
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
   /** Deletes a folder in `quarantine/`. */
@@ -324,6 +319,22 @@ export type DiskJob =
   | (Write & { readonly kind: "write_archive" })
   | DeriveArchiveJob;
 
+/** A job that reads a whole file, and fails if it is damaged. With `isCopied`, it returns `verified`. */
+export type VerifyJob = {
+  readonly isCopied?: boolean;
+} & /** With `isOpen`, only the entries up to `lastIndex` must be valid. */
+(
+  | (Omit<DeriveJob, "kind"> & { readonly kind: "verify_segment"; readonly isOpen?: boolean })
+  | (Omit<DeriveArchiveJob, "kind"> & { readonly kind: "verify_archive" })
+  | { readonly kind: "verify_base"; readonly name: string; readonly clusterId: string }
+);
+
+/** The first `bytes` of a file in its plain form, and their checksum. */
+export interface Prefix {
+  readonly bytes: number;
+  readonly checksum: number;
+}
+
 /** The values that a background file job can return. */
 export interface JobResult {
   readonly freeBytes?: number;
@@ -335,6 +346,7 @@ export interface JobResult {
   readonly isGone?: boolean;
   /** Result of the `merge_base` job: size and last log index of the new state snapshot. */
   readonly base?: { readonly bytes: number; readonly lastIndex: number };
+  readonly verified?: Prefix;
   /** Results of the jobs `plan_keys` and `lay_out_plan`. */
   readonly planned?: readonly KeyFragment[];
   readonly laidOut?: LaidOut;

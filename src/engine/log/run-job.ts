@@ -7,16 +7,13 @@ import { compressBlocks, finishBlocks, sampleBlocks } from "./compression/compre
 import { keepSources, sourcesIn } from "./compression/kept-sources.ts";
 import { PlainFiles } from "./compression/plain-files.ts";
 import { damaged, FileError, type Files, type ReadableFiles } from "./disk.ts";
-import { scanArchive } from "./format/archive.ts";
-import { fileName } from "./format/files.ts";
 import { MANIFEST_FILE, META_FILE } from "./format/metadata.ts";
-import { verifySegment } from "./format/segment-scan.ts";
 import { hasSmallFile, replaceFile, writeSlot } from "./format/small-files.ts";
 import type { Content, DiskJob, JobResult } from "./jobs.ts";
 import { runDraft } from "./reclaim/draft.ts";
 import { deriveArchive, deriveSegment, rederive } from "./state/derive.ts";
 import { mergeBase } from "./state/merge.ts";
-import { verifyBase } from "./state/state-file.ts";
+import { verifyFile } from "./verify-file.ts";
 
 export { replaceFile };
 
@@ -45,16 +42,9 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       files.syncDirectory();
       return {};
     case "verify_segment":
-      verifySegment(files, job);
-      files.verifyRest(fileName(job.sequence, "log"), job.validBytes);
-      return {};
     case "verify_archive":
-      scanArchive(files, job, () => undefined);
-      files.verifyRest(fileName(job.sequence, "archive"), job.validBytes);
-      return {};
     case "verify_base":
-      verifyBase(files, job.name, job.clusterId);
-      return {};
+      return verifyFile(files, job);
     case "remove_files":
       for (const name of job.names) files.remove(name);
       files.syncDirectory();

@@ -108,7 +108,7 @@ export class Checkpoints {
     if (!this.#isUrgent() && replica.appliedIndex === this.#newest?.applied.index)
       await erasure.passIndex();
     lead.check();
-    const opened = broker.backup({ verifiesTwice: true });
+    const opened = broker.backup();
     if (!opened.ok) throw new NotNow(opened.error.message);
     const stream = opened.value;
     lead.onEnd = stream.close;

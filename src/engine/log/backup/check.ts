@@ -1,13 +1,22 @@
 // Verifies the files of a running node's backup on the thread for jobs, each just before it is sent. The checksums of the
 // stream cover only the transfer, so without this the node would not learn of damage that its own backup contains.
-// If the receiver does not verify the records, each file is verified again after it is sent: it may have been damaged meanwhile.
+// A file counts as intact only if the bytes that are sent have the checksum of those that were verified.
 
-import { type FileError, isUnreadable } from "../disk.ts";
+import { damaged, type FileError } from "../disk.ts";
 import { fileName } from "../format/files.ts";
-import type { DiskJob } from "../jobs.ts";
+import type { Prefix, VerifyJob } from "../jobs.ts";
 import { type LiveSegment, nameOf } from "../live-segment.ts";
 import type { SegmentLog } from "../segment-log.ts";
+import { PrefixSum } from "../verify-file.ts";
 import { type BackupHead, ownParts } from "./format.ts";
+
+/** What was verified of a file, and what has been sent of that. */
+interface Sending {
+  readonly name: string;
+  readonly live: LiveSegment | undefined;
+  readonly verified: Prefix;
+  readonly sent: PrefixSum;
+}
 
 /** Finds the damage in the files of one backup, and reports it to the log, which repairs what it can. */
 export class BackupCheck {
@@ -15,15 +24,13 @@ export class BackupCheck {
   damage: FileError | undefined;
   readonly #log: SegmentLog;
   readonly #head: BackupHead;
-  readonly #verifiesTwice: boolean;
-  /** The file that is being sent. */
-  #current = "";
+  /** The file that is being sent, if it was intact. */
+  #current: Sending | undefined;
   /** The files that are yet to be verified, by name. */
-  readonly #unchecked = new Map<string, { readonly job: DiskJob; readonly live?: LiveSegment }>();
+  readonly #unchecked = new Map<string, { readonly job: VerifyJob; readonly live?: LiveSegment }>();
 
   /** Must be called in the turn in which `head` was taken from the log. */
-  constructor(log: SegmentLog, head: BackupHead, verifiesTwice: boolean) {
-    this.#verifiesTwice = verifiesTwice;
+  constructor(log: SegmentLog, head: BackupHead) {
     this.#log = log;
     this.#head = head;
     const names = new Set(ownParts(head).map(({ name }) => name));
@@ -48,24 +55,18 @@ export class BackupCheck {
   }
 
   /**
-   * Must be called before each piece, and before the end. Never rejects. Returns undefined if there is nothing to wait for.
+   * Must be called before each piece. Never rejects. Returns undefined if there is nothing to wait for.
    * @param name The file of the piece.
    */
-  verify(name = ""): Promise<unknown> | undefined {
-    const sent = this.#current;
-    if (name === sent) return undefined;
-    this.#current = name;
-    const [again, first] = [this.#run(sent, true), this.#run(name, !this.#verifiesTwice)];
-    return again && first ? Promise.all([again, first]) : (again ?? first);
-  }
-
-  #run(name: string, isLast: boolean): Promise<void> | undefined {
+  verify(name = ""): Promise<void> | undefined {
     const { job, live } = this.#unchecked.get(name) ?? {};
-    if (isLast) this.#unchecked.delete(name);
+    this.#unchecked.delete(name);
     if (job === undefined || this.#log.jobs.isEnding) return undefined;
-    const verified = new Promise<void>((resolve) =>
-      this.#log.jobs.run(job, (error) => {
-        if (isUnreadable(error)) {
+    const ended = new Promise<void>((resolve) =>
+      this.#log.jobs.run({ ...job, isCopied: true }, (error, result) => {
+        const verified = result?.verified;
+        this.#current = verified && { name, live, verified, sent: new PrefixSum(verified.bytes) };
+        if (error !== undefined) {
           this.#log.readFailed(name, error);
           this.#found(error, live);
         }
@@ -74,8 +75,19 @@ export class BackupCheck {
       }),
     );
     this.#log.jobs.release();
-    return verified;
+    return ended;
   }
+
+  /** Must be called with each piece that is sent. */
+  readonly compare = (position: number, piece: Uint8Array): void => {
+    if (this.#current === undefined) return;
+    const { name, live, verified, sent } = this.#current;
+    sent.add(position, piece);
+    if (sent.bytes < verified.bytes) return;
+    this.#current = undefined;
+    if (sent.checksum !== verified.checksum)
+      this.#found(damaged(`Cannot read ${name}: it has changed since it was verified`), live);
+  };
 
   #found(error: FileError, live: LiveSegment | undefined): void {
     const { tables } = this.#head;
@@ -85,7 +97,7 @@ export class BackupCheck {
   }
 }
 
-function jobOf(live: LiveSegment, { clusterId, applied, open }: BackupHead): DiskJob {
+function jobOf(live: LiveSegment, { clusterId, applied, open }: BackupHead): VerifyJob {
   const { sequence, salt, position: validBytes, previous: chain } = live;
   const file = { sequence, clusterId, validBytes };
   if (live.kind === "archive") return { kind: "verify_archive", ...file };

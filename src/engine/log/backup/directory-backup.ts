@@ -51,8 +51,6 @@ export interface BackupOptions {
   readonly skipsDamage?: boolean;
   /** Ends the backup with the entry at `index`. `report` learns what the later entries contain, if there are any. */
   readonly until?: { readonly index: number; report(leftOut: LeftOut): void } | undefined;
-  /** Whether each file is also verified after it is sent, for a receiver that does not verify the records. */
-  readonly verifiesTwice?: boolean;
 }
 
 /** Reads a data directory and yields it piece by piece as a backup stream. Returns the backup's header. Throws `FatalError`, `FileError`. */

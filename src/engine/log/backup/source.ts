@@ -54,8 +54,9 @@ export class BackupSource {
   /**
    * Returns the next bytes of the backup stream; undefined after its end. Must not be called again before the promise is settled.
    * Rejects with `FileError`.
+   * @param onPiece Gets the bytes of a file that the result contains.
    */
-  next(): Promise<Uint8Array | undefined> {
+  next(onPiece?: (position: number, piece: Uint8Array) => void): Promise<Uint8Array | undefined> {
     if (this.#isClosed || this.isFinished) return Promise.resolve(undefined);
     if (this.#part < 0) {
       this.#part = 0;
@@ -82,7 +83,9 @@ export class BackupSource {
           this.#part += 1;
           this.#position = 0;
         }
-        return this.#writer.piece(offered.part, position, this.#memory.subarray(0, count));
+        const piece = this.#memory.subarray(0, count);
+        onPiece?.(position, piece);
+        return this.#writer.piece(offered.part, position, piece);
       },
       (error: unknown) => {
         this.#readEnded();

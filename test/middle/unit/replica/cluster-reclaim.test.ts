@@ -2,9 +2,11 @@
 // Damaged records are repaired from another node even after their log entries are gone.
 
 import { expect, spyOn, test } from "bun:test";
+import { partsOf } from "../../../../src/engine/log/backup/format.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
+import { FRAME_BYTES } from "../../../../src/engine/log/format/segment.ts";
 import type { LiveSegment } from "../../../../src/engine/log/mod.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
 import { RecordRepairs } from "../../../../src/engine/replica/peer-repair/record-repairs.ts";
@@ -168,6 +170,63 @@ test("a repair takes records that arrive after it has asked another peer", () =>
 
   expectWhole(cluster, topics);
 });
+
+test("a repair does not wait for the reads of consumers on its peers", () => {
+  const cluster = SimCluster.ready({ limits: LIMITS });
+  const topics = fill(cluster);
+  reclaim(cluster);
+  const [node, other] = cluster.followers();
+  const { name, middle } = archiveOf(node);
+  const readers = [cluster.leader(), other].map(({ replica }) => replica.log.reader);
+  for (const { buffers, tuning } of readers)
+    for (let i = 0; i < tuning.diskReadsMax; i++) expect(buffers.enter()).toBeUndefined();
+  node.disk.corruptSyncedSector(name, middle);
+  expect(() => node.texts(topics.kept)).toThrow("Cannot read");
+
+  cluster.until(() => node.hasSaid("segment_repaired"), 2000);
+
+  for (const { buffers } of readers) buffers.leave();
+  expectWhole(cluster, topics);
+});
+
+test.each(["none", "sealed", "archive", "base", "open"])(
+  "a backup finds a last byte that goes bad after its file was verified: %s",
+  (kind) => {
+    const cluster = SimCluster.ready({ limits: LIMITS });
+    const { flow } = fill(cluster);
+    reclaim(cluster);
+    cluster.produce(flow, "y".repeat(40_000));
+    cluster.produce(flow, "y".repeat(40_000));
+    cluster.settle();
+    const node = cluster.leader();
+    const { offer, open } = node.replica.log.filesUpTo(node.replica.appliedIndex);
+    const parts = partsOf({ offer, open, tables: [] });
+    const bad = {
+      sealed: parts[offer.segments.length - 1],
+      archive: parts.find((part) => part.kind === "archive"),
+      base: parts.find((part) => part.kind === "base"),
+      open: parts.at(-1),
+    }[kind];
+    expect([offer.segments, offer.archives, open].map(({ length }) => length)).not.toContain(0);
+    expect(bad === undefined).toBe(kind === "none");
+    // The open segment ends with a frame without entries, which no restore needs.
+    const back = kind === "open" ? FRAME_BYTES + 1 : 1;
+    // Only reads through the descriptor go bad, as they can once a file was compressed and its plain form removed.
+    const read = node.disk.read.bind(node.disk);
+    node.disk.read = async (file, position, into, length) => {
+      const count = await read(file, position, into, length);
+      if (file.name === bad?.name && position + count === bad.bytes) into[count - back] ^= 1;
+      return count;
+    };
+
+    const stream = node.broker.backup().value;
+    while (cluster.wait(stream.next()) !== undefined);
+
+    expect(stream.damage()?.message).toBe(
+      bad && `Cannot read ${bad.name}: it has changed since it was verified`,
+    );
+  },
+);
 
 /** Fills `count` segments with a topic, and deletes it. */
 function fillWithDead(cluster: SimCluster, count: number): void {

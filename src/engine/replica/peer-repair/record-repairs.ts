@@ -18,7 +18,7 @@ import {
 import type { PartitionOffsets } from "../partition-offsets.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
-import { answerWaitMs } from "./answer-wait.ts";
+import { AnswerWait } from "./answer-wait.ts";
 import type { TombstoneGuard } from "./tombstone-guard.ts";
 
 /** Dependencies of the repair of damaged log files with records from peers (`RecordRepairs`). */
@@ -61,15 +61,13 @@ export function readForRepair(
 export class RecordRepairs {
   readonly #options: RecordRepairOptions;
   #repair: ArchiveRepair | undefined;
-  #asked: { readonly peer: string; readonly atMs: number } | undefined;
+  readonly #wait: AnswerWait;
   #isBusy = false;
-  #turn = 0;
-  /** How often all peers in turn were asked in vain during this repair. */
-  #silentRounds = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: RecordRepairOptions) {
     this.#options = options;
+    this.#wait = new AnswerWait(options);
   }
 
   /** Starts to repair the file `damaged` when no repair is in progress, or asks another peer when the last one has not answered. */
@@ -77,7 +75,7 @@ export class RecordRepairs {
     if (this.#isBusy) return;
     const { log, nowMs, offsets } = this.#options;
     if (this.#repair !== undefined) {
-      this.#askIfSilent();
+      if (this.#wait.expire()) this.#ask();
       return;
     }
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
@@ -90,7 +88,7 @@ export class RecordRepairs {
     }
     const repair = log.repairRecords(damaged, offsets.floorOf);
     this.#repair = repair;
-    this.#silentRounds = 0;
+    this.#wait.reset();
     this.#isBusy = true;
     repair.begin((error) => {
       this.#isBusy = false;
@@ -104,27 +102,16 @@ export class RecordRepairs {
     else this.#finish(repair);
   }
 
-  /** Asks the next peer if none is asked, or the last one has not answered in time. */
-  #askIfSilent(): void {
-    const { nowMs, peers, tuning } = this.#options;
-    if (this.#asked !== undefined) {
-      if (nowMs() - this.#asked.atMs < answerWaitMs(tuning, this.#silentRounds)) return;
-      this.#silentRounds += 1 / peers().length;
-    }
-    this.#ask();
-  }
-
   #ask(): void {
-    const peers = this.#options.peers();
-    const peer = peers[this.#turn++ % Math.max(1, peers.length)];
+    const peer = this.#wait.nextPeer();
     if (peer !== undefined) this.#askPeer(peer);
   }
 
   #askPeer(peer: string): void {
-    const { guard, nowMs, sendControl } = this.#options;
+    const { guard, sendControl } = this.#options;
     const [wanted] = this.#repair?.wanted ?? [];
     if (this.#repair === undefined || wanted === undefined) return;
-    this.#asked = { peer, atMs: nowMs() };
+    this.#wait.begin(peer);
     const { key, offset, endOffset } = wanted;
     sendControl(peer, {
       kind: "wantRecords",
@@ -167,7 +154,7 @@ export class RecordRepairs {
   /** Handles a peer's reply that it has removed tombstones for records which this node may still have in other files. */
   lacksTombstones(from: string, sequence: number): void {
     const repair = this.#repair;
-    if (repair?.sequence !== sequence || this.#isBusy || this.#asked?.peer !== from) return;
+    if (repair?.sequence !== sequence || this.#isBusy || this.#wait.peer !== from) return;
     this.#isBusy = true;
     this.#options.log.giveUp(repair.damaged, "the other nodes have removed its tombstones");
   }
@@ -177,7 +164,7 @@ export class RecordRepairs {
     const repair = this.#repair;
     if (repair === undefined || repair.sequence !== sequence) return;
     // Records name their partition and offsets, so a late answer is as good. An empty one names nothing.
-    const isAsked = this.#asked?.peer === from;
+    const isAsked = this.#wait.peer === from;
     if (this.#isBusy || (!isAsked && kept.length === 0)) return;
     this.#isBusy = true;
     const isTaken = repair.add(kept, floor, (error) => {
@@ -211,7 +198,6 @@ export class RecordRepairs {
     this.#repair?.discard();
     this.#repair = undefined;
     this.#notBeforeMs = this.#options.nowMs() + this.#options.tuning.repairAgainMs;
-    this.#asked = undefined;
     this.#isBusy = false;
   }
 }

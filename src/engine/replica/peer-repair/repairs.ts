@@ -7,7 +7,7 @@ import { DiskBytes, type LiveSegment, type SegmentLog, type SegmentRepair } from
 import type { Intake } from "../intake.ts";
 import type { ControlMessage } from "../peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
-import { answerWaitMs } from "./answer-wait.ts";
+import { AnswerWait } from "./answer-wait.ts";
 import type { RecordRepairs } from "./record-repairs.ts";
 
 /** Dependencies of the repair of damaged segments from peers. */
@@ -34,16 +34,13 @@ export class Repairs {
   /** Damaged segments whose log entries a peer has reported that it no longer has. */
   readonly #lacking = new Set<LiveSegment>();
   #repair: SegmentRepair | undefined;
-  /** The peer that the repair asked last for entries, and when; undefined when no peer was asked since the last failure. */
-  #asked: { readonly peer: string; readonly atMs: number } | undefined;
+  readonly #wait: AnswerWait;
   #isBusy = false;
-  #turn = 0;
-  /** How often all peers in turn were asked in vain during this repair. */
-  #silentRounds = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: RepairOptions) {
     this.#options = options;
+    this.#wait = new AnswerWait(options);
   }
 
   /** Number of damaged segments, including the one that is being repaired. */
@@ -87,7 +84,7 @@ export class Repairs {
     if (this.#isBusy || this.#damaged.length === 0) return;
     if (this.#repair === undefined) {
       if (this.#options.nowMs() >= this.#notBeforeMs) this.#begin();
-    } else this.#askIfSilent();
+    } else if (this.#wait.expire()) this.#ask();
   }
 
   /** Takes damaged segments off the repair queue if they were compacted or replaced meanwhile. */
@@ -108,7 +105,7 @@ export class Repairs {
   /** Handles a peer's reply that it no longer has the log entries which a repair asked for. */
   lacks(from: string): void {
     const repair = this.#repair;
-    if (repair === undefined || this.#isBusy || this.#asked?.peer !== from) return;
+    if (repair === undefined || this.#isBusy || this.#wait.peer !== from) return;
     this.#lacking.add(repair.damaged);
     this.#startOver("the peer no longer has the entries of the segment");
   }
@@ -123,7 +120,7 @@ export class Repairs {
     if (segment === undefined) return;
     const repair = this.#options.log.repair(segment);
     this.#repair = repair;
-    this.#silentRounds = 0;
+    this.#wait.reset();
     this.#isBusy = true;
     repair.begin((error) => {
       this.#isBusy = false;
@@ -134,26 +131,15 @@ export class Repairs {
     });
   }
 
-  /** Asks the next peer if none is asked, or the last one has not answered in time. */
-  #askIfSilent(): void {
-    const { nowMs, peers, tuning } = this.#options;
-    if (this.#asked !== undefined) {
-      if (nowMs() - this.#asked.atMs < answerWaitMs(tuning, this.#silentRounds)) return;
-      this.#silentRounds += 1 / peers().length;
-    }
-    this.#ask();
-  }
-
   #ask(): void {
     const repair = this.#repair;
-    const peers = this.#options.peers();
-    const peer = peers[this.#turn++ % Math.max(1, peers.length)];
+    const peer = this.#wait.nextPeer();
     if (repair === undefined || peer === undefined) return;
     this.#askPeer(repair, peer);
   }
 
   #askPeer(repair: SegmentRepair, peer: string): void {
-    this.#asked = { peer, atMs: this.#options.nowMs() };
+    this.#wait.begin(peer);
     const index = repair.fresh.chain.index + 1;
     this.#options.sendControl(peer, {
       kind: "wantEntries",
@@ -184,7 +170,7 @@ export class Repairs {
   /** Handles log entries that a peer has sent for the repair of a damaged segment. */
   take(from: string, bytes: Uint8Array, start: number): void {
     const repair = this.#repair;
-    if (repair === undefined || this.#isBusy || this.#asked?.peer !== from) return;
+    if (repair === undefined || this.#isBusy || this.#wait.peer !== from) return;
     const found = this.#options.intake.chainFrom(repair.fresh.chain, bytes, start);
     if (found === undefined || found.end.index > repair.damaged.chain.index) {
       this.#ask();
@@ -229,7 +215,6 @@ export class Repairs {
     this.#repair?.discard();
     this.#repair = undefined;
     this.#notBeforeMs = this.#options.nowMs() + this.#options.tuning.repairAgainMs;
-    this.#asked = undefined;
     this.#isBusy = false;
   }
 }

@@ -36,9 +36,11 @@ export class MemberHolds {
   }
 
   *#holds(): Generator<Hold> {
-    const { clock, log, positions, raft, transport, tuning } = this.#consensus;
-    for (const [nodeId, seenMs] of this.#seenMs) {
-      const isLately = clock.monotonicMs() - seenMs < tuning.absenceMsMax;
+    const { clock, log, membership, positions, raft, self, transport, tuning } = this.#consensus;
+    const nowMs = clock.monotonicMs();
+    for (const { nodeId } of membership.members) {
+      if (nodeId === self.nodeId) continue;
+      const isLately = nowMs - (this.#seenMs.get(nodeId) ?? nowMs) < tuning.absenceMsMax;
       const progress = raft.role === "leader" ? raft.progress.get(nodeId) : undefined;
       const reported = positions.indexOf(nodeId) + 1;
       // A report can overtake the acknowledgements. Without the entry that Raft sends next, it would send a copy.

@@ -41,6 +41,16 @@ test("a node that was not added belongs to no cluster, and waits", () => {
   expect(cluster.leader().replica.membership.voters).toEqual(["n1", "n2", "n3"]);
 });
 
+test("the log is kept for an added node from the moment it is a member", () => {
+  const { cluster } = withSpare();
+  const { replica, broker } = cluster.leader();
+
+  void broker.addNode(requestOf(cluster.node(4)));
+  cluster.until(() => replica.membership.members.length === 4);
+
+  expect([...replica.log.holds.all()].map(({ nodeId }) => nodeId)).toContain("n4");
+});
+
 test("an added node receives entries but does not vote; a promoted node votes", () => {
   const { cluster, topic } = withSpare();
   const spare = cluster.node(4);

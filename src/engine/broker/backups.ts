@@ -31,6 +31,8 @@ export interface BackupStream {
   next(): Promise<Uint8Array | undefined>;
   /** The first damage found so far that keeps the backup from being restored. */
   damage(): FileError | undefined;
+  /** Whether the next backup would meet that damage again. */
+  isDamageLasting(): boolean;
   /** Closes the backup stream, whether or not the client has read all of it. */
   close(): void;
 }
@@ -132,6 +134,7 @@ export class Backups {
     let isHashed = false;
     this.running += 1;
     let isOver = false;
+    const repairsDamage = this.#replica.peerRepair.canRepair;
     const close = (): void => {
       if (isOver) return;
       isOver = true;
@@ -149,7 +152,7 @@ export class Backups {
     };
     return {
       appliedIndex: source.head.applied.index,
-      repairsDamage: this.#replica.peerRepair.canRepair,
+      repairsDamage,
       next: () => {
         if (!isHashed && !isOver) {
           const stateHash = hash.step();
@@ -174,6 +177,7 @@ export class Backups {
         );
       },
       damage: () => check.damage,
+      isDamageLasting: () => check.isLasting && !repairsDamage,
       close,
     };
   }

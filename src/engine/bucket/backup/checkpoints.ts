@@ -177,7 +177,7 @@ export class Checkpoints {
       if (damage !== undefined) {
         await this.#guard.deleteAll(Array.from({ length: parts }, (_, number) => keyOf(number)));
         lead.deps.status.failures.set("checkpoint", { message: damage.message, code: "" });
-        await lead.sleep(stream.repairsDamage ? 0 : rhythmOf(lead.deps).sweepMs);
+        await lead.sleep(stream.isDamageLasting() ? rhythmOf(lead.deps).sweepMs : 0);
       }
       throw error;
     }

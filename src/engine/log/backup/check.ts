@@ -2,7 +2,7 @@
 // stream cover only the transfer, so without this the node would not learn of damage that its own backup contains.
 // A file counts as intact only if the bytes that are sent have the checksum of those that were verified.
 
-import { damaged, type FileError } from "../disk.ts";
+import { damaged, type FileError, isUnreadable } from "../disk.ts";
 import { fileName } from "../format/files.ts";
 import type { Prefix, VerifyJob } from "../jobs.ts";
 import { type LiveSegment, nameOf } from "../live-segment.ts";
@@ -22,6 +22,8 @@ interface Sending {
 export class BackupCheck {
   /** The first damage that keeps the backup from being restored. */
   damage: FileError | undefined;
+  /** Whether that damage is in a file that the log still uses, so that the next backup meets it too unless it is repaired. */
+  isLasting = false;
   readonly #log: SegmentLog;
   readonly #head: BackupHead;
   /** The file that is being sent, if it was intact. */
@@ -69,6 +71,7 @@ export class BackupCheck {
         if (error !== undefined) {
           this.#log.readFailed(name, error);
           this.#found(error, live);
+          this.isLasting ||= this.damage === error && isUnreadable(error);
         }
         resolve();
         return undefined;

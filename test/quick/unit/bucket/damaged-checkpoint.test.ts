@@ -41,3 +41,21 @@ test("a file that is damaged during its upload completes no checkpoint", () => {
 
   expect(isDone()).toBe(false);
 });
+
+test("a checkpoint is repeated soon if only the bytes that it has sent were damaged", () => {
+  const node = nodeWithRecords();
+  const read = node.disk.read.bind(node.disk);
+  const { backups } = node.broker;
+  node.disk.read = async (file, position, into, length) => {
+    const count = await read(file, position, into, length);
+    if (position === 0 && backups.running === 1 && backups.failed === 0) into[count - 1] ^= 1;
+    return count;
+  };
+  const { objects } = startBucket(node, { keepMs: 7 * 86_400_000 });
+  const startedMs = node.clock.monotonic;
+
+  node.until(() => objects.keys().some((key) => key.endsWith("/done")));
+
+  expect(backups.failed).toBe(1);
+  expect(node.clock.monotonic - startedMs).toBeLessThan(60_000);
+});

@@ -40,6 +40,7 @@ export class ArchiveRepair {
   readonly #host: RepairHost;
   readonly #clusterId: string;
   readonly #form: ArchiveForm;
+  readonly #floorOf: (key: number) => number;
   #position = SEGMENT_DATA_START;
 
   constructor(
@@ -51,6 +52,7 @@ export class ArchiveRepair {
     gaps: readonly Gap[] = [],
   ) {
     this.#form = form;
+    this.#floorOf = floorOf;
     this.damaged = damaged;
     damaged.isRepairing = true;
     this.#host = host;
@@ -75,6 +77,12 @@ export class ArchiveRepair {
       const piece = { name: this.#name, position: 0, bytes, isNew: true };
       this.#host.run({ kind: "write_piece", ...piece }, done);
     });
+  }
+
+  /** Drops the first wanted ranges if this node has deleted their records since the repair began. Returns whether it has dropped any. */
+  dropDeleted(): boolean {
+    const live = this.wanted.findIndex(({ key, endOffset }) => this.#floorOf(key) < endOffset);
+    return this.wanted.splice(0, live < 0 ? this.wanted.length : live).length > 0;
   }
 
   /**

@@ -75,7 +75,8 @@ export class RecordRepairs {
     if (this.#isBusy) return;
     const { log, nowMs, offsets } = this.#options;
     if (this.#repair !== undefined) {
-      if (this.#wait.expire()) this.#ask();
+      if (this.#repair.dropDeleted()) this.#goOn(this.#repair);
+      else if (this.#wait.expire()) this.#ask();
       return;
     }
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
@@ -163,9 +164,9 @@ export class RecordRepairs {
   take(from: string, sequence: number, floor: number, kept: Uint8Array): void {
     const repair = this.#repair;
     if (repair === undefined || repair.sequence !== sequence) return;
-    // Records name their partition and offsets, so a late answer is as good. An empty one names nothing.
-    const isAsked = this.#wait.peer === from;
-    if (this.#isBusy || (!isAsked && kept.length === 0)) return;
+    // Records name their partition and offsets, so a late answer is as good. An empty one, for deleted records, names
+    // nothing and may belong to an earlier question. This node applies the same deletion soon.
+    if (this.#isBusy || kept.length === 0) return;
     this.#isBusy = true;
     const isTaken = repair.add(kept, floor, (error) => {
       this.#isBusy = false;
@@ -175,7 +176,7 @@ export class RecordRepairs {
     });
     if (isTaken) return;
     this.#isBusy = false;
-    if (isAsked) this.#ask();
+    if (this.#wait.peer === from) this.#ask();
   }
 
   #finish(repair: ArchiveRepair): void {

@@ -171,6 +171,35 @@ test("a repair takes records that arrive after it has asked another peer", () =>
   expectWhole(cluster, topics);
 });
 
+test("a late answer about deleted records costs no records of another partition", () => {
+  const cluster = SimCluster.ready({ limits: LIMITS });
+  const gone = cluster.topic("gone");
+  for (let i = 0; i < RECORDS; i++) cluster.produce(gone, "g");
+  const topics = fill(cluster);
+  reclaim(cluster);
+  const [node] = cluster.followers();
+  const { name, middle } = archiveOf(node);
+  const { serve } = RecordRepairs.prototype;
+  const answers = [];
+  using slow = spyOn(RecordRepairs.prototype, "serve");
+  slow.mockImplementation(function (...asked) {
+    answers.push([cluster.nowMs + 7000, () => serve.apply(this, asked)]);
+  });
+  node.disk.corruptSyncedSector(name, middle);
+  node.replica.log.scrubFiles([name]);
+  cluster.until(() => answers.length > 0);
+  const request = { topic: "gone", partition: 0, beforeOffset: RECORDS };
+  cluster.good(cluster.leader().broker.deleteBefore(request));
+
+  cluster.until(() => {
+    while (answers[0]?.[0] <= cluster.nowMs) answers.shift()[1]();
+    return node.hasSaid("segment_repaired");
+  }, 120_000);
+
+  expect(node.replica.peerRepair.gaps.findAll()).toEqual([]);
+  expectWhole(cluster, topics);
+});
+
 test("a repair does not wait for the reads of consumers on its peers", () => {
   const cluster = SimCluster.ready({ limits: LIMITS });
   const topics = fill(cluster);

@@ -1,6 +1,6 @@
 // Lists every place where a statement compares values, in whichever form SQL has for that: operators, `between`, `in`, `case`,
 // row values, `nullif`, `min` and `max`, and the parts of a compound query. It also lists where a statement chooses one of several
-// values, as `coalesce` does, since the result can only be compared if they are alike.
+// values, as `coalesce` does, since the result may then have several spellings.
 
 import { BEFORE_OPERAND, COMPARING, operandAt, type Word } from "./sql-words.ts";
 
@@ -19,8 +19,10 @@ export interface Comparison {
   readonly sides: readonly Side[];
   /** Set for a column of a compound query, such as `union all`. */
   readonly compound?: string;
-  /** Set if one of the values becomes a result, without being compared here. */
-  readonly isChoice?: true;
+  /** Set if one of the values becomes a result, without being compared here: the index of the `case` or parenthesis. */
+  readonly choice?: number;
+  /** Set for `nullif`, whose first value becomes a result. The second is often a placeholder such as 'n/a'. */
+  readonly keepsFirst?: true;
 }
 
 /** The number of columns of the `select`, subquery or table that begins at an index; 0 if that is not known. */
@@ -36,9 +38,9 @@ export function comparisonsOf(words: readonly Word[], columnCount: ColumnCount):
   return [...words.keys()].flatMap((i) => finder.at(i));
 }
 
-const choiceOf = (spans: readonly Span[]): Comparison => ({
+const choiceOf = (choice: number, spans: readonly Span[]): Comparison => ({
   sides: spans.map((span) => ({ span })),
-  isChoice: true,
+  choice,
 });
 
 class Finder {
@@ -84,7 +86,7 @@ class Finder {
         .filter((at) => keyword.test(this.#text(at)))
         .map((at) => this.#branchAfter(at));
     const tested = this.#text(i + 1) === "when" ? [] : [this.#branchAfter(i), ...after(/^when$/)];
-    return [...this.#byPlace(tested), choiceOf(after(/^(?:then|else)$/))];
+    return [...this.#byPlace(tested), choiceOf(i, after(/^(?:then|else)$/))];
   }
 
   /** The whole expression after a keyword of `case`. */
@@ -102,10 +104,15 @@ class Finder {
     const items = this.#items(open);
     if (items.length < 2) return [];
     if (/^(?:min|max)$/.test(name)) return this.#byPlace(items);
-    // `nullif` counts as a choice, since its second value is often a placeholder such as 'n/a'.
+    if (name === "nullif") return this.#byPlace(items).map((one) => ({ ...one, keepsFirst: true }));
     // Neither the condition of `iif` nor the distance of `lag` becomes a result.
     const other = name === "iif" ? 0 : /^l/.test(name) ? 1 : -1;
-    return [choiceOf(items.filter((_, i) => i !== other))];
+    return [
+      choiceOf(
+        open,
+        items.filter((_, i) => i !== other),
+      ),
+    ];
   }
 
   #endOfOperator(i: number): number {

@@ -31,10 +31,6 @@ function comparedTime(value: Scalar, form: unknown, order: unknown): Scalar {
   return time !== undefined && form === "date" && isMidnight(time) ? dayOf(time) : (time ?? value);
 }
 
-/** The same for a value that may stand in a time's place in a result. A number stays one. */
-const chosenTime: Reader = (value, form, order) =>
-  Number.isNaN(Number(value)) ? comparedTime(value, form, order) : value;
-
 /** What a comparison with a column of booleans makes of its other side. */
 const comparedFlag = (value: Scalar): Scalar =>
   /^(?:true|false)$/i.test(`${value}`) ? BigInt(`${value}`.length === 4) : value;
@@ -44,7 +40,6 @@ const READERS: Readonly<Record<string, readonly [at: number, read: Reader]>> = {
   to_number: [0, toNumber],
   to_time: [0, toTime],
   compared_time: [0, comparedTime],
-  chosen_time: [0, chosenTime],
   compared_flag: [0, comparedFlag],
   date_trunc: [1, (value, unit, zone) => dateTrunc(unit, value, zoneOf(zone))],
   date_part: [1, (value, unit, zone) => whole(datePart(unit, value, zoneOf(zone)))],

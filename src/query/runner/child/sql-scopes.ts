@@ -16,6 +16,10 @@ export interface Field {
   /** Set if it is a field's own column, or gives dates or times as one does. `instant`: as `to_time` does. */
   readonly type?: FieldColumn["type"] | "instant" | undefined;
   readonly order?: string | undefined;
+  /** The choices, such as `coalesce`, in which other values may take its place, each by the index of its `case` or parenthesis. */
+  readonly choices?: readonly number[];
+  /** Set if it shares a column of a compound query with values of no known type. */
+  readonly isMixed?: true;
 }
 
 /** Whether a field's values have one spelling, to which whatever they are compared with must be converted. */

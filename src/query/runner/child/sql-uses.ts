@@ -1,7 +1,7 @@
 // Finds the fields that a statement names, and tells from their neighbouring words what it does with them.
 
 import { truncatesToDays, type Use } from "../../operators/mod.ts";
-import type { Side, Span } from "./sql-comparisons.ts";
+import { COMPOUND, type Side, type Span } from "./sql-comparisons.ts";
 import {
   type Column,
   type Field,
@@ -18,6 +18,11 @@ export interface FieldUse extends Pick<Use, "kind"> {
 }
 
 const isTyped = ({ type }: Field): boolean => type !== undefined;
+const chosenAt = (field: Field, open: number): Field => ({
+  ...field,
+  choices: [...(field.choices ?? []), open],
+});
+const mixed = (field: Field): Field => ({ ...field, isMixed: true });
 const oneOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 const ARITHMETIC = oneOf("+ - * / %");
 const COMPUTING = oneOf(
@@ -67,6 +72,8 @@ export class FieldUses {
   /** The columns of the query being read, which the parts of a `union` share, and the place of the current one. */
   #columns: Column[] = [];
   #place = 0;
+  /** The number of its parts. */
+  #parts = 1;
 
   constructor(
     sql: string,
@@ -104,6 +111,7 @@ export class FieldUses {
 
   #read(places: readonly number[]): void {
     this.#columns = [];
+    this.#parts = 1 + places.filter((i) => COMPOUND.test(this.#text(i))).length;
     for (const i of places) {
       const { text, name, clause, select, value, group } = this.#words[i] as Word;
       if (text === "select") this.#place = 0;
@@ -123,7 +131,13 @@ export class FieldUses {
         this.#place += 1;
       }
     }
-    this.#scopes.define(this.#words[places[0] ?? 0]?.group.open ?? -1, this.#columns);
+    const selects = places.flatMap((i) => (this.#selected.has(i) ? i : []));
+    const columns = this.#columns.map((column, place) => {
+      const typed = selects.filter((i) => this.#selected.get(i)?.[place]?.some(isTyped));
+      const isWhole = this.#parts === 1 || typed.length === this.#parts;
+      return isWhole ? column : { ...column, fields: new Set(column.fields.values().map(mixed)) };
+    });
+    this.#scopes.define(this.#words[places[0] ?? 0]?.group.open ?? -1, columns);
   }
 
   /** Adds fields to the current column. What follows `except` is no part of the result. */
@@ -226,7 +240,10 @@ export class FieldUses {
     const [name, unit] = [this.#text(first), this.#words[first + 2]?.value];
     const ofTrunc = unit === undefined ? undefined : truncatesToDays(unit) ? "date" : "time";
     const type = name === "date_trunc" ? ofTrunc : argument.type && RESULTS.get(name);
-    if (type !== undefined) this.#follow({ ...(call ?? argument), type }, first, last);
+    if (type !== undefined) {
+      const { written, sql, column, table } = call ?? argument;
+      this.#follow({ written, sql, column, table, type }, first, last);
+    }
   }
 
   /** Follows a field outwards, and notes its uses on the way. */
@@ -270,7 +287,8 @@ export class FieldUses {
         open === select - 1 &&
         this.#words[open]?.clause !== "from" &&
         BEFORE_OPERAND.test(call);
-      if (isValue && open >= 0 && field.type !== undefined) this.#follow(field, open, close);
+      if (isValue && open >= 0 && field.type !== undefined)
+        this.#follow(this.#parts > 1 ? mixed(field) : field, open, close);
       if (
         clause === "select"
           ? this.#text(select + 1) === "distinct"
@@ -278,7 +296,7 @@ export class FieldUses {
       )
         this.#note(field, clause === "order" ? "order" : "equal");
     } else if (/^(?:then|else) (?:when|else|end)$/.test(`${before} ${after}`))
-      this.#follow(field, open, close);
+      this.#follow(chosenAt(field, open), open, close);
     else if (/^(?:[(,]|distinct) (?:[,)]|as)$/.test(`${before} ${after}`)) {
       const isConstant = ({ text, value }: Word): boolean => text === "," || value !== undefined;
       const others = [...this.#words.slice(open + 1, from), ...this.#words.slice(to + 1, close)];
@@ -297,9 +315,9 @@ export class FieldUses {
       )
         this.#widen(field, [from, to], [open - 1, close]);
       else if (PICKING.has(call) && before === "(" && field.type !== undefined)
-        this.#follow(field, open - 1, this.#endOfCall(close));
+        this.#follow(chosenAt(field, open), open - 1, this.#endOfCall(close));
       else if (CHOOSING.has(call) || (call === "iif" && before === ","))
-        this.#follow(field, open - 1, close);
+        this.#follow(chosenAt(field, open), open - 1, close);
       else if (before + after === "()" && BEFORE_OPERAND.test(call))
         this.#follow(field, open, close);
     }

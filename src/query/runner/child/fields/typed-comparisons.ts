@@ -1,8 +1,10 @@
 // Makes a statement compare times and booleans as such. SQLite has only their strings and numbers, so all sides of a comparison
-// with such a field are converted to one spelling: that of the most exact type among them.
+// with such a field are converted to one spelling: that of the most exact type among them. Only a side whose values all have
+// that type is left alone. A choice such as `coalesce` converts just the values that are known to be times, because its result
+// is shown.
 
-import { excerptOf, sqlTime } from "../../../operators/mod.ts";
-import { COMPOUND, comparisonsOf, type Side } from "../sql-comparisons.ts";
+import { excerptOf, sqlTime, toTime } from "../../../operators/mod.ts";
+import { comparisonsOf, type Side } from "../sql-comparisons.ts";
 import { type Column, type Field, hasOwnSpelling } from "../sql-scopes.ts";
 import { unmarked } from "../sql-text.ts";
 import type { FieldUses } from "../sql-uses.ts";
@@ -14,6 +16,8 @@ interface Compared extends Side {
   /** Its words. */
   readonly own: readonly Word[];
   readonly fields: readonly Field[];
+  /** Whether it has no values but those of `fields`. */
+  readonly isKnown: boolean;
   readonly constant: Word["value"];
 }
 
@@ -33,23 +37,44 @@ export function withTypedComparisons(
   uses: FieldUses,
 ): Rewritten {
   const conversions = new Map<string, Conversions>();
-  const warnings = new Set(uses.shared.flatMap(warningOfShared));
   const comparisons = comparisonsOf(words, uses.columnCount);
-  // As `'never'` in `coalesce(shipped, 'never') = 'never'`.
-  const placeholders = new Set(
-    comparisons.flatMap(({ sides, isChoice }) =>
-      isChoice ? sides.map(({ span }) => words[span[0]]?.value) : [],
+  const isClosed = (sides: readonly Side[]): boolean => {
+    const fields = sides.flatMap((side) => uses.fieldsOf(side));
+    return sides.every((side) => {
+      const [first, last] = side.span;
+      const { text, value } = (first === last && words[first]) || {};
+      const isAlike =
+        typeof value === "string" && fields.every((one) => spelt(one, value) === value);
+      return isAlike || text === "null" || uses.fieldsOf(side).length > 0;
+    });
+  };
+  /** The choices that may give a value in an unknown spelling. */
+  const open = new Set(
+    comparisons.flatMap(({ sides, choice }) =>
+      choice === undefined || isClosed(sides) ? [] : choice,
     ),
   );
-  for (const { sides: found, compound, isChoice } of comparisons) {
-    const [field] = found
+  const areKnown = (fields: readonly Field[]): boolean =>
+    fields.length > 0 &&
+    fields.every(({ choices = [], isMixed }) => !isMixed && !choices.some((at) => open.has(at)));
+  const warnings = new Set(uses.shared.flatMap((columns) => warningOfShared(columns, areKnown)));
+  // As `'never'` in `coalesce(shipped, 'never') = 'never'`.
+  const placeholders = new Set(
+    comparisons.flatMap(({ sides, choice, keepsFirst }) =>
+      choice !== undefined || keepsFirst ? sides.map(({ span }) => words[span[0]]?.value) : [],
+    ),
+  );
+  for (const { sides: found, compound, choice, keepsFirst } of comparisons) {
+    const [field] = (keepsFirst ? found.slice(0, 1) : found)
       .flatMap((one) => uses.fieldsOf(one))
       .sort((a, b) => rankOf(b) - rankOf(a));
     if (field === undefined) continue;
-    for (const one of found) {
+    for (const one of keepsFirst ? found.slice(1) : found) {
       const own = words.slice(one.span[0], one.span[1] + 1);
       const constant = own.length === 1 ? own[0]?.value : undefined;
-      const side = { ...one, own, constant, fields: uses.fieldsOf(one) };
+      const fields = uses.fieldsOf(one);
+      const side = { ...one, own, constant, fields, isKnown: areKnown(fields) };
+      const isChoice = choice !== undefined;
       const isChecked = !isChoice && (constant === undefined || !placeholders.has(constant));
       const unlike = compound
         ? unlikenessInCompound(field, side, compound)
@@ -71,13 +96,14 @@ export function withTypedComparisons(
 }
 
 /** A column of the same type needs none, so a join keeps its index. */
-function conversionOf(field: Field, side: Compared, isChoice = false): Call | undefined {
-  const [{ type, order = "" }, { fields, constant, own, column }] = [field, side];
-  const isAlike = fields.length > 0 && fields.every((one) => one.type === type);
-  const hasOtherRows = column !== undefined && own.some(({ text }) => COMPOUND.test(text));
-  if (!hasOwnSpelling(field) || (isAlike && !hasOtherRows)) return undefined;
+function conversionOf(field: Field, side: Compared, isChoice: boolean): Call | undefined {
+  const [{ type, order = "" }, { fields, constant, isKnown }] = [field, side];
+  const isAlike = isKnown && fields.every((one) => one.type === type);
+  if (!hasOwnSpelling(field) || isAlike) return undefined;
   if (type !== "boolean")
-    return [` ${isChoice ? "chosen" : "compared"}_time(`, `, '${type}', '${order}')`];
+    return isChoice && !(isKnown && fields.every(isTime))
+      ? undefined
+      : [" compared_time(", `, '${type}', '${order}')`];
   // `is true` has a meaning of its own.
   return typeof constant === "number" ? undefined : [" compared_flag(", ")"];
 }
@@ -104,11 +130,14 @@ function editsOf(conversions: Conversions): readonly [open: Edit, close: Edit] {
 }
 
 /** `using` and `natural` compare their columns as they are, so the types must agree. */
-function warningOfShared(columns: readonly Column[]): string[] {
+function warningOfShared(
+  columns: readonly Column[],
+  areKnown: (fields: readonly Field[]) => boolean,
+): string[] {
   const fields = columns.flatMap(({ fields }) => [...fields]);
   const types = [...new Set(fields.flatMap(({ type }) => type ?? []))];
   const isUnknown = ({ fields }: Column): boolean =>
-    fields.size === 0 ||
+    !areKnown([...fields]) ||
     fields.values().some(({ sql, column }) => sql !== column && /->/.test(sql));
   if (fields.some(isTime) && columns.some(isUnknown)) types.push("text");
   return types.length > 1
@@ -119,6 +148,12 @@ function warningOfShared(columns: readonly Column[]): string[] {
 }
 
 const isTime = (field: Field): boolean => hasOwnSpelling(field) && field.type !== "boolean";
+
+/** A string in the spelling of a field. One that is no time stays. */
+function spelt({ type, order }: Field, text: string): string {
+  const time = type === "instant" ? toTime(text, order) : sqlTime(text, order);
+  return `${(type === "date" ? time?.slice(0, 10) : time) ?? text}`;
+}
 
 const isDateSum = ([first, ...others]: readonly Word[]): boolean =>
   /^(?:current_date|current_timestamp|date|datetime|date_trunc|'.*)$/.test(first?.text ?? "") &&
@@ -143,25 +178,20 @@ function unlikeness(field: Field, side: Compared): string | undefined {
 /** The columns of a compound query are its result too, so they are not converted. A label such as `'total'` beside days is fine. */
 function unlikenessInCompound(
   field: Field,
-  { fields, constant, own, column }: Compared,
+  { fields, isKnown, constant, own, column }: Compared,
   compound: string,
 ): string | undefined {
   if (field.type === "boolean" && /^(?:true|false)$/i.test(`${constant}`))
     return `${compound} takes it as 1 or 0 beside the string ${constant}: write ${constant} without quotes`;
   if (!isTime(field)) return undefined;
-  const time = typeof constant === "string" ? sqlTime(constant, field.order) : undefined;
-  const isOtherSpelling =
-    time !== undefined && constant !== (field.type === "date" ? time.slice(0, 10) : time);
+  const isOtherSpelling = typeof constant === "string" && spelt(field, constant) !== constant;
   // The rows of the outermost `union all` are only shown.
   const isOtherType =
     (compound !== "union all" || own[0]?.group.open !== -1) &&
     fields.some(({ type }) => type !== field.type);
   const isAlike = own[0]?.text === (field.type === "date" ? "date" : "datetime");
   const isUnknown =
-    constant === undefined &&
-    fields.length === 0 &&
-    own[0]?.text !== "null" &&
-    !(isAlike && !column);
+    constant === undefined && !isKnown && own[0]?.text !== "null" && !(isAlike && !column);
   return isOtherSpelling || isOtherType || (isUnknown && !compound.startsWith("union"))
     ? `${compound} takes it as a string beside values that may be spelt otherwise: convert both columns alike, as with to_time`
     : undefined;

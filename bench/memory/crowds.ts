@@ -145,7 +145,9 @@ export async function* crowds(node: Limited, only = /./): AsyncGenerator<Crowd> 
 }
 
 /** Stores keys and then timers, until the pool refuses them. */
-export async function fillPool(node: Limited): Promise<void> {
+export async function fillPool(limited: Limited): Promise<void> {
+  // The node closes a connection after ten idle minutes, and the crowds can take longer.
+  const node = { ...limited, kafka: await limited.connect() };
   for (const owner of [OWNERS["keys"], OWNERS["timers"]] as Owner[]) {
     await owner.prepare?.(node);
     for (let round = 0; round * 1000 < owner.most && (await owner.add(node, round)) > 0; )

@@ -51,6 +51,8 @@ export class Firings {
   /** Topics take turns, in case the work of one tick does not reach them all. */
   #turn = 0;
   #work = 0;
+  /** The last entry that the work of a tick may have added to. */
+  #workedIndex = 0;
 
   constructor(
     replica: Replica,
@@ -76,12 +78,13 @@ export class Firings {
 
   /** Does a bounded amount of work, of which each topic with a due schedule gets the same share. */
   tick(): void {
-    const { state, writes, gate, isLeading } = this.#replica;
+    const { state, writes, gate, isLeading, appliedIndex } = this.#replica;
     state.schedules.sweep();
     if (state.schedules.size === 0 || !isLeading) return;
     const { firingWorkMax, firingAgainMs, backlogBytes } = this.#tuning;
     if ((gate.refusal?.code ?? "disk_full") !== "disk_full") return;
-    if (writes.unapplied.bytes > backlogBytes) return;
+    // Other writers can keep up a backlog for ever, so firings wait only for their own part of it.
+    if (writes.unapplied.bytes > backlogBytes && appliedIndex < this.#workedIndex) return;
     const nowMs = writes.entryMs;
     const topicIds = state.schedules.dueTopics(nowMs);
     this.#work = 0;
@@ -95,6 +98,7 @@ export class Firings {
         if (!this.#schedules.isChanging(topic.id, due.name)) this.#fire(topic, due, nowMs, workEnd);
       }
     }
+    if (this.#work > 0) this.#workedIndex = writes.pendingIndex;
   }
 
   #fire(topic: Topic, stored: StoredSchedule, nowMs: number, workEnd: number): void {

@@ -422,6 +422,30 @@ test("fired timers shrink before a new one is refused, and still recognise a rep
   expect(scene.node.broker.schedules.count(scene.id)).toBe(1);
 });
 
+test("schedules fire while producers keep up a backlog, and add little to it", () => {
+  const scene = new Scene({ tuning: { broker: { backlogBytes: 1000 } } });
+  const { node } = scene;
+  const other = node.topic("other");
+  for (const name of ["a", "b"]) scene.change(setting("t", name, EVERY_SECOND));
+  const { counts } = node.broker.firings;
+  const tickBehindWrite = (ticks: number): void => {
+    const waiter = node.send(other, "x".repeat(2000));
+    node.until(() => node.broker.isBacklogged);
+    for (let i = 0; i < ticks; i++) {
+      node.clock.pass(100);
+      node.broker.firings.tick();
+    }
+    node.outcome(waiter);
+  };
+
+  for (let i = 0; i < 35; i++) tickBehindWrite(1);
+  expect(counts.fired).toBeGreaterThanOrEqual(6);
+
+  const { fired } = counts;
+  tickBehindWrite(50);
+  expect(counts.fired - fired).toBeLessThanOrEqual(2);
+});
+
 test("a request reads the usage of scopes once, and looks at a bounded number of fired timers", () => {
   const scene = new Scene({
     brokerLimits: { scheduleBytesMax: 17_700 },

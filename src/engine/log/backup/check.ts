@@ -22,7 +22,7 @@ interface Sending {
 export class BackupCheck {
   /** The first damage that keeps the backup from being restored. */
   damage: FileError | undefined;
-  /** Whether that damage is in a file that the log still uses, so that the next backup meets it too unless it is repaired. */
+  /** Whether that damage is in the file that has the name, which the next backup is likely to read too. */
   isLasting = false;
   readonly #log: SegmentLog;
   readonly #head: BackupHead;

@@ -95,6 +95,17 @@ test.each([
     [["2024-05-01"], ["2024-05"]],
   ],
   ["select nullif(day, at), nullif(id, at) from orders where id = 1", [["2024-05-01", 1]]],
+  ["select min(iif(id = 1, at, '2024-03-30T09:00Z')) from orders", [["2024-03-30 09:00:00"]]],
+  [
+    `with x as (select day d from orders union all select substr(day, 1, 7) from orders)
+     select sum(d = '2024-05-01'), sum(d = '2024-05'), sum(d = '2024-05-01T00:00Z') from x`,
+    [[1, 2, 1]],
+  ],
+  ["select date_trunc('month', day) = '2024-05' from orders where id = 2", [[1]]],
+  [
+    "select id from (select id, lead(day, 1, at) over (order by id) p from orders) where p = '2024-05-02'",
+    [[1]],
+  ],
   ["select coalesce(day, at) from orders where id = 1", [["2024-05-01 00:00:00"]]],
   [
     `with recursive days(d) as (select datetime(min(day)) from orders union all select date(d, '+1 day') from days where d < '2024-05-02')
@@ -200,7 +211,8 @@ test.each([
   `coalesce(day, at) = ${DAY}`,
   `iif(id = 1, ${DAY}, at) = '2024-05-01'`,
   `id = 1 and ${AT} between (select min(at) from orders) and (select min(at) from orders)`,
-  `iif(id = 1, ${AT}, at) || '' = ${AT}`,
+  `iif(id = 1, ${AT}, at) || '' = '2024-03-30 23:30:00'`,
+  `iif(id = 1, ${AT} || '', at) || '' = ${AT}`,
   "id = 1 and coalesce(nullif(at, at), 1714719600) > '2024-05-01'",
   "id = 1 and coalesce(nullif(day, day), '20240503') = '20240503'",
   `at in (with x as (select at from orders where 0 union all select ${AT} || '') select * from x)`,

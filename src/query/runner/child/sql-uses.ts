@@ -40,7 +40,7 @@ const RESULTS = new Map<string, Field["type"]>([
   ["datetime", "time"],
   ["to_time", "instant"],
 ]);
-/** Over a window, these give a value of their first argument. */
+/** Over a window, these give a value of their first argument, or a default. */
 const PICKING = oneOf("lag lead first_value last_value nth_value min max");
 /** These give one of their arguments. */
 const CHOOSING = oneOf("min max coalesce ifnull nullif");
@@ -314,7 +314,7 @@ export class FieldUses {
         this.#words.slice(to + 1, close).every(isConstant)
       )
         this.#widen(field, [from, to], [open - 1, close]);
-      else if (PICKING.has(call) && before === "(" && field.type !== undefined)
+      else if (PICKING.has(call) && (before === "(" ? isTyped(field) : hasOwnSpelling(field)))
         this.#follow(chosenAt(field, open), open - 1, this.#endOfCall(close));
       else if (CHOOSING.has(call) || (call === "iif" && before === ","))
         this.#follow(chosenAt(field, open), open - 1, close);

@@ -43,6 +43,7 @@ export function withTypedComparisons(
     return sides.every((side) => {
       const [first, last] = side.span;
       const { text, value } = (first === last && words[first]) || {};
+      if (isWrittenTime(value)) return true;
       const isAlike =
         typeof value === "string" && fields.every((one) => spelt(one, value) === value);
       return isAlike || text === "null" || uses.fieldsOf(side).length > 0;
@@ -69,6 +70,11 @@ export function withTypedComparisons(
       .flatMap((one) => uses.fieldsOf(one))
       .sort((a, b) => rankOf(b) - rankOf(a));
     if (field === undefined) continue;
+    // Among other values, `2024-05` is the label of a month and not its first day.
+    const keepsMonths = found.some((one) => {
+      const fields = uses.fieldsOf(one);
+      return fields.some(isTime) && !areKnown(fields);
+    });
     for (const one of keepsFirst ? found.slice(1) : found) {
       const own = words.slice(one.span[0], one.span[1] + 1);
       const constant = own.length === 1 ? own[0]?.value : undefined;
@@ -83,7 +89,7 @@ export function withTypedComparisons(
         warnings.add(
           `Field ${field.written} of ${unmarked(field.table)} is a ${field.type === "instant" ? "time" : field.type}, but ${unlike}`,
         );
-      const call = compound ? undefined : conversionOf(field, side, isChoice);
+      const call = compound ? undefined : conversionOf(field, side, { isChoice, keepsMonths });
       if (call !== undefined) conversions.getOrInsert(`${side.span}`, []).push([side, call]);
     }
   }
@@ -96,14 +102,18 @@ export function withTypedComparisons(
 }
 
 /** A column of the same type needs none, so a join keeps its index. */
-function conversionOf(field: Field, side: Compared, isChoice: boolean): Call | undefined {
+function conversionOf(
+  field: Field,
+  side: Compared,
+  { isChoice, keepsMonths }: { readonly isChoice: boolean; readonly keepsMonths: boolean },
+): Call | undefined {
   const [{ type, order = "" }, { fields, constant, isKnown }] = [field, side];
   const isAlike = isKnown && fields.every((one) => one.type === type);
   if (!hasOwnSpelling(field) || isAlike) return undefined;
   if (type !== "boolean")
-    return isChoice && !(isKnown && fields.every(isTime))
+    return isChoice && !(isKnown && fields.every(isTime)) && !isWrittenTime(constant)
       ? undefined
-      : [" compared_time(", `, '${type}', '${order}')`];
+      : [" compared_time(", `, '${type}', '${order}', ${keepsMonths})`];
   // `is true` has a meaning of its own.
   return typeof constant === "number" ? undefined : [" compared_flag(", ")"];
 }
@@ -148,6 +158,10 @@ function warningOfShared(
 }
 
 const isTime = (field: Field): boolean => hasOwnSpelling(field) && field.type !== "boolean";
+
+/** Whether a constant is a whole date or time, with the year first. */
+const isWrittenTime = (constant: Word["value"]): boolean =>
+  typeof constant === "string" && /^\d{4}-\d\d-\d\d/.test(constant);
 
 /** A string in the spelling of a field. One that is no time stays. */
 function spelt({ type, order }: Field, text: string): string {

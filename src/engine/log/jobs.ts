@@ -319,11 +319,11 @@ export type DiskJob =
   | (Write & { readonly kind: "write_archive" })
   | DeriveArchiveJob;
 
-/** A job that reads a whole file, and fails if it is damaged. With `isCopied`, it returns `verified`. */
-export type VerifyJob = {
-  readonly isCopied?: boolean;
-} & /** With `isOpen`, only the entries up to `lastIndex` must be valid. */
-(
+/**
+ * A job that reads a whole file, and fails if it is damaged. With `isCopied`, it returns `verified`. With `isOpen`, only the
+ * entries up to `lastIndex` must be valid.
+ */
+export type VerifyJob = { readonly isCopied?: boolean } & (
   | (Omit<DeriveJob, "kind"> & { readonly kind: "verify_segment"; readonly isOpen?: boolean })
   | (Omit<DeriveArchiveJob, "kind"> & { readonly kind: "verify_archive" })
   | { readonly kind: "verify_base"; readonly name: string; readonly clusterId: string }

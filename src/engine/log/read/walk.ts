@@ -21,7 +21,7 @@ export interface ReadLimits {
   readonly maxBytes: number;
   /** A read that has a record also ends once it has scanned this many bytes of unrelated data. */
   readonly maxPassedBytes?: number;
-  /** Whether it uses the disk at once, beside the `diskReadsMax` others. Its caller must limit the number of such reads. */
+  /** Whether it uses the disk at once, beside the `diskReadsMax` others. Nothing here limits such reads, so they must be rare. */
   readonly skipsQueue?: boolean;
 }
 

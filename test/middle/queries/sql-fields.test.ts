@@ -97,21 +97,30 @@ test.each([
   ["select nullif(day, at), nullif(id, at) from orders where id = 1", [["2024-05-01", 1]]],
   ["select min(iif(id = 1, at, '2024-03-30T09:00Z')) from orders", [["2024-03-30 09:00:00"]]],
   [
-    `with x as (select day d from orders union all select substr(day, 1, 7) from orders)
-     select sum(d = '2024-05-01'), sum(d = '2024-05'), sum(d = '2024-05-01T00:00Z') from x`,
-    [[1, 2, 1]],
+    `with x as (select date_trunc('month', day) m from orders union all select 'total')
+     select sum(m = '2024-05'), sum(m between '2024-04' and '2024-05') from x`,
+    [[2, 2]],
   ],
+  [
+    `with x as (select day d from orders union all select strftime('%Y-%m', day) from orders)
+     select sum(cast(d as text) = '2024-05-01'), sum(cast(d as text) = '2024-05') from x`,
+    [[1, 2]],
+  ],
+  [
+    `with recursive hours(h) as (select date_trunc('hour', min(at)) from orders
+       union all select datetime(h, '+1 hour') from hours where h < '2024-03-31T02:00Z')
+     select count(*) from hours`,
+    [[4]],
+  ],
+  ["select max(distinct at) = '2024-04-01T12:00Z' from orders", [[1]]],
+  ["select iif(id = 1, to_time(1714640400), at) from orders limit 1", [["2024-05-02 09:00:00"]]],
+  ["select iif(id = 1, '5-Jan-2024', day) from orders limit 1", [["2024-01-05"]]],
   ["select date_trunc('month', day) = '2024-05' from orders where id = 2", [[1]]],
   [
     "select id from (select id, lead(day, 1, at) over (order by id) p from orders) where p = '2024-05-02'",
     [[1]],
   ],
   ["select coalesce(day, at) from orders where id = 1", [["2024-05-01 00:00:00"]]],
-  [
-    `with recursive days(d) as (select datetime(min(day)) from orders union all select date(d, '+1 day') from days where d < '2024-05-02')
-     select count(id) from days left join (select id, datetime(day) t from orders) on t = d group by d`,
-    [[1], [1]],
-  ],
   ["select distinct paid = 'true' from orders", [[1], [0], [null]]],
   ["select count(distinct day = at) from orders", [[1]]],
   ["select coalesce(day, 7), coalesce(day, 'none') from orders where id = 3", [[7, "none"]]],
@@ -210,20 +219,22 @@ test.each([
   `coalesce(at, '2020-01-01') = ${AT}`,
   `coalesce(day, at) = ${DAY}`,
   `iif(id = 1, ${DAY}, at) = '2024-05-01'`,
+  `if(id = 1, at, null) = ${AT}`,
+  `if(id = 2, null, id = 1, ${AT}, at) = '2024-03-30 23:30:00'`,
   `id = 1 and ${AT} between (select min(at) from orders) and (select min(at) from orders)`,
   `iif(id = 1, ${AT}, at) || '' = '2024-03-30 23:30:00'`,
   `iif(id = 1, ${AT} || '', at) || '' = ${AT}`,
   "id = 1 and coalesce(nullif(at, at), 1714719600) > '2024-05-01'",
   "id = 1 and coalesce(nullif(day, day), '20240503') = '20240503'",
-  `at in (with x as (select at from orders where 0 union all select ${AT} || '') select * from x)`,
+  `at in (with x as (select at from orders where 0 union all select t from times) select * from x)`,
   `at in (select at from (select at from orders where 0 union all values (${AT})))`,
-  `at = coalesce((select at from orders where 0 union select ${AT} || ''), null)`,
+  `at = coalesce((select at from orders where 0 union select t from times), null)`,
   `id = 1 and (select distinct at = ${AT}) and (select all paid = 'true')`,
   `id = 1 and datetime(at, '+' || id || ' hours') = '2024-03-31T00:30Z'`,
   `coalesce(nullif(paid, 'false'), at = ${AT} and at = ${AT})`,
   "paid = not false",
   "id = 1 and coalesce(at, 'never') <> 'never' and nullif(at, 'n/a') = at",
-  `at in (select at from orders where 0 union select ${AT} || '')`,
+  `at in (select at from orders where 0 union select t from times)`,
   `at = (select ${AT} where ${"1 = 1 and ".repeat(40)} 1)`,
   `${"id < 9 and ".repeat(250)} at = ${AT}`,
 ])("times and booleans are compared as such in %s", async (condition) => {
@@ -249,6 +260,14 @@ test("a parameter beside a time is read as one, and the reply names the types", 
     tags: "json",
     at: "time",
   });
+});
+
+test("a recursive column of times and dates is joined as times, and warns of its spellings", async () => {
+  const { rows, stats } = await sql(
+    `with recursive days(d) as (select datetime(min(day)) from orders union all select date(d, '+1 day') from days where d < '2024-05-02')
+     select count(id) from days left join (select id, datetime(day) t from orders) on t = d group by d`,
+  );
+  expect([rows, stats.warnings]).toEqual([[[1], [1]], [expect.stringMatching(/union all takes/)]]);
 });
 
 test("* has no fields", async () => {
@@ -289,6 +308,14 @@ test.each([
   ["select id from orders where at > current_date - 7", /a date counts as its year/],
   ["select at from orders intersect select '2024-03-30T23:30Z'", /intersect takes it as a string/],
   ["select day d from orders except select at as t from orders", /except takes it as a string/],
+  [
+    "select coalesce(at, '9999-12-31') from orders union select coalesce(null, '9999-12-31')",
+    /union takes it as a string/,
+  ],
+  [
+    "select 1 from orders where iif(id = 1, strftime('%Y-%m', day), day) = '2024-05-01'",
+    /2024-05 is compared as 2024-05-01/,
+  ],
   ["select '2024-05-01T00:00Z' union select day from orders", /union takes it as a string/],
   [
     "with a as (select day from orders), b as (select at from orders) select * from a except select * from b",

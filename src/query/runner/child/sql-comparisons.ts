@@ -100,19 +100,15 @@ class Finder {
   }
 
   #ofCall(name: string, open: number): Comparison[] {
-    if (!/^(?:nullif|min|max|coalesce|ifnull|iif|lag|lead)$/.test(name)) return [];
+    if (!/^(?:nullif|min|max|coalesce|ifnull|i?if|lag|lead)$/.test(name)) return [];
     const items = this.#items(open);
     if (items.length < 2) return [];
     if (/^(?:min|max)$/.test(name)) return this.#byPlace(items);
     if (name === "nullif") return this.#byPlace(items).map((one) => ({ ...one, keepsFirst: true }));
-    // Neither the condition of `iif` nor the distance of `lag` becomes a result.
-    const other = name === "iif" ? 0 : /^l/.test(name) ? 1 : -1;
-    return [
-      choiceOf(
-        open,
-        items.filter((_, i) => i !== other),
-      ),
-    ];
+    // Neither the conditions of `iif` nor the distance of `lag` become a result.
+    const isResult = (_: Span, i: number): boolean =>
+      /^i?if$/.test(name) ? i % 2 === 1 || i === items.length - 1 : !/^l/.test(name) || i !== 1;
+    return [choiceOf(open, items.filter(isResult))];
   }
 
   #endOfOperator(i: number): number {

@@ -25,8 +25,7 @@ const whole = (number: number | undefined): Scalar | undefined =>
   Number.isInteger(number) ? BigInt(number as number) : number;
 
 /** What a comparison with a column of times makes of its other side. A value that is no time stays. */
-function comparedTime(value: Scalar, form: unknown, order: unknown, keepsMonths: unknown): Scalar {
-  if (keepsMonths === 1n && /^\d{4}-\d\d$/.test(`${value}`)) return value;
+function comparedTime(value: Scalar, form: unknown, order: unknown): Scalar {
   if (form === "instant") return toTime(value, order) ?? value;
   const time = sqlTime(value, order);
   return time !== undefined && form === "date" && isMidnight(time) ? dayOf(time) : (time ?? value);

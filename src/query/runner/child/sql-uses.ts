@@ -23,6 +23,10 @@ const chosenAt = (field: Field, open: number): Field => ({
   choices: [...(field.choices ?? []), open],
 });
 const mixed = (field: Field): Field => ({ ...field, isMixed: true });
+const withOtherValues = (column: Column): Column => ({
+  ...column,
+  fields: new Set(column.fields.values().map(mixed)),
+});
 const oneOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 const ARITHMETIC = oneOf("+ - * / %");
 const COMPUTING = oneOf(
@@ -115,6 +119,8 @@ export class FieldUses {
     for (const i of places) {
       const { text, name, clause, select, value, group } = this.#words[i] as Word;
       if (text === "select") this.#place = 0;
+      // A recursive part reads the columns of the parts before it, and its own values.
+      if (COMPOUND.test(text)) this.#scopes.define(group.open, this.#columns.map(withOtherValues));
       const isLast =
         clause === "select" &&
         /^(?:|[,)]|from|where|union|intersect|except)$/.test(this.#text(i + 1));
@@ -135,7 +141,7 @@ export class FieldUses {
     const columns = this.#columns.map((column, place) => {
       const typed = selects.filter((i) => this.#selected.get(i)?.[place]?.some(isTyped));
       const isWhole = this.#parts === 1 || typed.length === this.#parts;
-      return isWhole ? column : { ...column, fields: new Set(column.fields.values().map(mixed)) };
+      return isWhole ? column : withOtherValues(column);
     });
     this.#scopes.define(this.#words[places[0] ?? 0]?.group.open ?? -1, columns);
   }
@@ -306,7 +312,7 @@ export class FieldUses {
       if (call === "min" || call === "max") this.#note(field, "order");
       if (COMPUTING.has(call) || (call === "cast" && !/text|char|lob/.test(this.#text(to + 2))))
         this.#note(field, "compute");
-      else if (before === "distinct") this.#note(field, "equal");
+      else if (before === "distinct" && !PICKING.has(call)) this.#note(field, "equal");
       else if (
         before === "(" &&
         PASSING.has(call) &&
@@ -314,9 +320,9 @@ export class FieldUses {
         this.#words.slice(to + 1, close).every(isConstant)
       )
         this.#widen(field, [from, to], [open - 1, close]);
-      else if (PICKING.has(call) && (before === "(" ? isTyped(field) : hasOwnSpelling(field)))
+      else if (PICKING.has(call) && (before === "," ? hasOwnSpelling(field) : isTyped(field)))
         this.#follow(chosenAt(field, open), open - 1, this.#endOfCall(close));
-      else if (CHOOSING.has(call) || (call === "iif" && before === ","))
+      else if (CHOOSING.has(call) || (/^i?if$/.test(call) && before === ","))
         this.#follow(chosenAt(field, open), open - 1, close);
       else if (before + after === "()" && BEFORE_OPERAND.test(call))
         this.#follow(field, open, close);

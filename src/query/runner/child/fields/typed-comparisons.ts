@@ -43,7 +43,7 @@ export function withTypedComparisons(
     return sides.every((side) => {
       const [first, last] = side.span;
       const { text, value } = (first === last && words[first]) || {};
-      if (isWrittenTime(value)) return true;
+      if (isWholeDate(value)) return true;
       const isAlike =
         typeof value === "string" && fields.every((one) => spelt(one, value) === value);
       return isAlike || text === "null" || uses.fieldsOf(side).length > 0;
@@ -65,16 +65,12 @@ export function withTypedComparisons(
       choice !== undefined || keepsFirst ? sides.map(({ span }) => words[span[0]]?.value) : [],
     ),
   );
+  const hasMonths = words.some(({ value }) => value === "%Y-%m");
   for (const { sides: found, compound, choice, keepsFirst } of comparisons) {
     const [field] = (keepsFirst ? found.slice(0, 1) : found)
       .flatMap((one) => uses.fieldsOf(one))
       .sort((a, b) => rankOf(b) - rankOf(a));
     if (field === undefined) continue;
-    // Among other values, `2024-05` is the label of a month and not its first day.
-    const keepsMonths = found.some((one) => {
-      const fields = uses.fieldsOf(one);
-      return fields.some(isTime) && !areKnown(fields);
-    });
     for (const one of keepsFirst ? found.slice(1) : found) {
       const own = words.slice(one.span[0], one.span[1] + 1);
       const constant = own.length === 1 ? own[0]?.value : undefined;
@@ -84,12 +80,12 @@ export function withTypedComparisons(
       const isChecked = !isChoice && (constant === undefined || !placeholders.has(constant));
       const unlike = compound
         ? unlikenessInCompound(field, side, compound)
-        : isChecked && unlikeness(field, side);
+        : isChecked && unlikeness(field, side, hasMonths);
       if (unlike)
         warnings.add(
           `Field ${field.written} of ${unmarked(field.table)} is a ${field.type === "instant" ? "time" : field.type}, but ${unlike}`,
         );
-      const call = compound ? undefined : conversionOf(field, side, { isChoice, keepsMonths });
+      const call = compound ? undefined : conversionOf(field, side, isChoice);
       if (call !== undefined) conversions.getOrInsert(`${side.span}`, []).push([side, call]);
     }
   }
@@ -102,18 +98,14 @@ export function withTypedComparisons(
 }
 
 /** A column of the same type needs none, so a join keeps its index. */
-function conversionOf(
-  field: Field,
-  side: Compared,
-  { isChoice, keepsMonths }: { readonly isChoice: boolean; readonly keepsMonths: boolean },
-): Call | undefined {
+function conversionOf(field: Field, side: Compared, isChoice: boolean): Call | undefined {
   const [{ type, order = "" }, { fields, constant, isKnown }] = [field, side];
   const isAlike = isKnown && fields.every((one) => one.type === type);
   if (!hasOwnSpelling(field) || isAlike) return undefined;
   if (type !== "boolean")
-    return isChoice && !(isKnown && fields.every(isTime)) && !isWrittenTime(constant)
+    return isChoice && !(isKnown && fields.every(isTime)) && !isWrittenTime(side.own)
       ? undefined
-      : [" compared_time(", `, '${type}', '${order}', ${keepsMonths})`];
+      : [" compared_time(", `, '${type}', '${order}')`];
   // `is true` has a meaning of its own.
   return typeof constant === "number" ? undefined : [" compared_flag(", ")"];
 }
@@ -159,9 +151,16 @@ function warningOfShared(
 
 const isTime = (field: Field): boolean => hasOwnSpelling(field) && field.type !== "boolean";
 
-/** Whether a constant is a whole date or time, with the year first. */
-const isWrittenTime = (constant: Word["value"]): boolean =>
-  typeof constant === "string" && /^\d{4}-\d\d-\d\d/.test(constant);
+/** Whether a constant begins with a year, a month and a day, in any order. */
+const isWholeDate = (constant: Word["value"]): boolean =>
+  typeof constant === "string" && /^(?:\d{4}[-/]\d+[-/]\d|\d\d?[-/.]\w+[-/.]\d{4})/.test(constant);
+
+/** Whether an expression is such a constant, or one call that gives a date or a time. */
+const isWrittenTime = (own: readonly Word[]): boolean =>
+  own.filter(({ group }) => group === own[0]?.group).length <= 3 &&
+  (own.length === 1
+    ? isWholeDate(own[0]?.value)
+    : /^(?:date|datetime|to_time)$/.test(own[0]?.text ?? "") && own[1]?.text === "(");
 
 /** A string in the spelling of a field. One that is no time stays. */
 function spelt({ type, order }: Field, text: string): string {
@@ -174,10 +173,12 @@ const isDateSum = ([first, ...others]: readonly Word[]): boolean =>
   others.some(({ text, group }) => group === first?.group && /^[-+]$/.test(text));
 
 /** Continues a sentence about a field if a side cannot be read as the field's type. */
-function unlikeness(field: Field, side: Compared): string | undefined {
+function unlikeness(field: Field, side: Compared, hasMonths: boolean): string | undefined {
   const [{ type, order }, { constant }] = [field, side];
   if (isTime(field) && isDateSum(side.own))
     return "is compared with a sum, in which a date counts as its year: write date('now', '-7 days')";
+  if (hasMonths && !side.isKnown && side.fields.some(isTime))
+    return "may share a column with months, and 2024-05 is compared as 2024-05-01: cast the column to text to tell them apart";
   const other = side.fields.find((one) => one.type === "text" || one.type === "json");
   if (type === "number" && other !== undefined && side.column === undefined)
     return `is compared with ${other.written} of ${unmarked(other.table)}, which is ${other.type}`;
@@ -198,12 +199,21 @@ function unlikenessInCompound(
   if (field.type === "boolean" && /^(?:true|false)$/i.test(`${constant}`))
     return `${compound} takes it as 1 or 0 beside the string ${constant}: write ${constant} without quotes`;
   if (!isTime(field)) return undefined;
-  const isOtherSpelling = typeof constant === "string" && spelt(field, constant) !== constant;
   // The rows of the outermost `union all` are only shown.
   const isOtherType =
     (compound !== "union all" || own[0]?.group.open !== -1) &&
     fields.some(({ type }) => type !== field.type);
   const isAlike = own[0]?.text === (field.type === "date" ? "date" : "datetime");
+  // Beside a time, a choice converts its own constants.
+  const isOtherSpelling =
+    !isAlike &&
+    !fields.some(isTime) &&
+    own.some(
+      ({ value }) =>
+        (constant !== undefined || isWholeDate(value)) &&
+        typeof value === "string" &&
+        spelt(field, value) !== value,
+    );
   const isUnknown =
     constant === undefined && !isKnown && own[0]?.text !== "null" && !(isAlike && !column);
   return isOtherSpelling || isOtherType || (isUnknown && !compound.startsWith("union"))

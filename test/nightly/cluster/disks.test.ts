@@ -146,10 +146,9 @@ test.if(canFreeze)(
 
     disk.stall(true);
     const underWay = await write(own, TOPIC, "under way", { timeoutMs: 8000, key: "u" });
-    // When the leader's disk stalls, a write that is already in the log has an unknown outcome. Otherwise the write is refused.
-    const isUnknown = underWay.fields.outcome === "unknown";
-    expect([503, 504]).toContain(underWay.status);
-    expect(underWay.status === 504).toBe(isUnknown);
+    // The next leader commits a write that has reached the followers. Any other is redirected to it.
+    expect([200, 307]).toContain(underWay.status);
+    const stored = [...names("before", 3), ...(underWay.status === 200 ? ["under way"] : [])];
     expect(await own.line("leadership_offered")).toMatchObject({ why: "the disk does not answer" });
     const others = cluster.nodes.filter((node) => node !== own);
     const leader = await cluster.leader(others);
@@ -159,15 +158,10 @@ test.if(canFreeze)(
 
     await cluster.same();
     expect(await valuesOf(own, TOPIC)).toEqual(await valuesOf(leader, TOPIC));
-    const values = await valuesOf(own, TOPIC);
-    expect(values.filter((value) => value !== "under way")).toEqual([
-      ...names("before", 3),
-      "after",
-    ]);
+    expect(await valuesOf(own, TOPIC)).toEqual([...stored, "after"]);
     const again = await write(leader, TOPIC, "under way", { key: "u" });
     expect(again.status).toBe(200);
-    expect(again.fields.duplicate === true).toBe(values.includes("under way"));
-    if (!isUnknown) expect(values).not.toContain("under way");
+    expect(again.fields.duplicate === true).toBe(underWay.status === 200);
   },
 );
 

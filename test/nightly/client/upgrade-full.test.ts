@@ -47,7 +47,7 @@ test.if(OLD.isBuilt && hasMinio() && python !== "")(
     using place = bucketPlace(minio, "full");
     const env = { ...place.env, ...MEMORY, RF_BACKUP_INTERVAL_MS: "100" };
     await using old = await startNode({ dataDir: `${place.path}/data`, program: OLD.program, env });
-    await celery(await onPython(python).firstCommand(`${place.path}/old`), old, SEND);
+    await celery(await onPython(python).released(`${place.path}/old`, OLD.commit), old, SEND);
     const before = patientClient([old.url]).tasks("mail");
     const handles = await Promise.all([0, 1, 2, 3].map((n) => before.send("note", { n })));
     for (const n of [1, 3]) await handles[n].cancel();

@@ -1,9 +1,9 @@
-// Tasks of releases 0.6.0 and 0.7.0, written and worked by their own clients, across the upgrade of their nodes.
+// Tasks of each release, written and worked by its own clients, across the upgrade of its nodes.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Kafka, logLevel, Partitioners } from "kafkajs";
-import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { FEATURE, FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { isAvailable } from "../../support/available.ts";
 import { fillTasks, patientClient } from "../../support/console-data.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
@@ -15,13 +15,17 @@ import { freePorts } from "../../support/process/network.ts";
 import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
 import { metrics, readAll } from "../../support/process/node-client.ts";
 import { RELEASES } from "../../support/process/releases.ts";
-import { ON_NODE, onPython } from "../../support/workers/clients.ts";
+import { OLD_COMMIT, ON_NODE, onPython } from "../../support/workers/clients.ts";
 
-const INSTALLERS = { "0.6.0": "old", "0.7.0": "firstCommand" };
-const WITH_TASKS = RELEASES.filter(({ version }) => version in INSTALLERS);
+const WITH_TASKS = RELEASES.filter(({ featureLevel }) => featureLevel >= FEATURE.queueVerbs);
+
+const installerOf =
+  ({ commit }, language) =>
+  (folder) =>
+    commit === OLD_COMMIT ? language.old(folder) : language.released(folder, commit);
 
 async function oldClient(release, folder, nodes) {
-  await ON_NODE[INSTALLERS[release.version]](folder);
+  await installerOf(release, ON_NODE)(folder);
   const { Ayder } = await import(join(folder, "node_modules/ayder-client/node.js"));
   return new Ayder({ nodes });
 }
@@ -149,8 +153,8 @@ for (const release of WITH_TASKS)
       await tasks.setup();
       await ayder.topics.create("booked", { partitions: 1 });
       const workers = {
-        node: ON_NODE[INSTALLERS[release.version]],
-        python: onPython(python)[INSTALLERS[release.version]],
+        node: installerOf(release, ON_NODE),
+        python: installerOf(release, onPython(python)),
         new: ON_NODE.sources,
       };
       for (const [name, install] of Object.entries(workers)) {

@@ -11,8 +11,6 @@ const ROOT = join(import.meta.dir, "../../..");
 const PYTHON_PACKAGE = join(ROOT, "clients/python");
 /** Release 0.6.0, the last one without `ayder-worker`. */
 export const OLD_COMMIT = "adc903096808c690908e5e9b0a371e70edebf3f4";
-/** Release 0.7.0, the first one with it. */
-const FIRST_COMMAND_COMMIT = "e4632feadec203344d2b5169e967f33fd3312367";
 
 /** A client, and the command that serves the tasks of the module `app` with it. */
 export interface Installation {
@@ -22,10 +20,13 @@ export interface Installation {
 }
 
 /** The ways to get the client of one language. The command of `old` takes no options. */
-export type Installers = Record<
-  "sources" | "old" | "firstCommand" | "packaged",
-  (folder: string) => Promise<Installation>
->;
+export interface Installers {
+  sources(folder: string): Promise<Installation>;
+  old(folder: string): Promise<Installation>;
+  /** The client of a release that has `ayder-worker`. */
+  released(folder: string, commit: string): Promise<Installation>;
+  packaged(folder: string): Promise<Installation>;
+}
 
 async function unpack(commit: string, folder: string, ...paths: string[]): Promise<void> {
   mkdirSync(folder, { recursive: true });
@@ -52,8 +53,8 @@ export const ON_NODE: Installers = {
     const program = 'import("./app.mjs").then(({ tasks }) => tasks.work().done)';
     return { folder, command: ["node", "-e", program] };
   },
-  async firstCommand(folder) {
-    await unpack(FIRST_COMMAND_COMMIT, folder, "src/client", "src/base");
+  async released(folder, commit) {
+    await unpack(commit, folder, "src/client", "src/base");
     for (const [naming, source] of [
       ["node.js", "mod.ts"],
       ["worker.js", "command/main.ts"],
@@ -91,8 +92,8 @@ export const onPython = (python: string): Installers => ({
     const env = { PYTHONPATH: join(folder, "clients/python/src") };
     return { folder, command: [python, "-c", "import app; app.tasks.work().wait()"], env };
   },
-  async firstCommand(folder) {
-    await unpack(FIRST_COMMAND_COMMIT, folder, "clients/python/src");
+  async released(folder, commit) {
+    await unpack(commit, folder, "clients/python/src");
     const env = { PYTHONPATH: join(folder, "clients/python/src") };
     return { folder, command: [python, "-m", "ayder._command", "app"], env };
   },

@@ -13,6 +13,8 @@ import { readSignedToken, type SignedGrant, signToken } from "./signed-tokens.ts
 
 /** Size of the cache of verified signed tokens: verifying one takes some microseconds, and keeping it some KB on every thread. */
 const SIGNED_KEPT = 1000;
+/** The cache also starts anew after this time: tokens that trickle in would each keep several blocks of the heap from being freed. */
+const SIGNED_KEPT_MS = 60_000;
 
 const digest = (text: string): string => hash("sha256", text, "base64");
 
@@ -82,6 +84,7 @@ export class Authority {
   readonly #seed = crypto.getRandomValues(new Uint32Array(1))[0] ?? 0;
   /** Cache of the signed short-lived tokens that were already verified. */
   readonly #signed = new Map<string, Grant>();
+  #signedUntilMs = 0;
 
   /**
    * @param former The holders before a configuration reload. One whose rate is unchanged keeps the state of its limiter.
@@ -235,7 +238,10 @@ export class Authority {
     }
     // A signed token counts towards the rate limit of its maker.
     const grant = new Grant(rights, read.by.grant.limiter, read.grant.expiresMs);
-    if (this.#signed.size >= SIGNED_KEPT) this.#signed.clear();
+    if (this.#signed.size >= SIGNED_KEPT || Date.now() >= this.#signedUntilMs) {
+      this.#signed.clear();
+      this.#signedUntilMs = Date.now() + SIGNED_KEPT_MS;
+    }
     this.#signed.set(text, grant);
     return grant;
   }

@@ -1,10 +1,11 @@
 // Tests the validation of bearer tokens, and their rate limits.
 
-import { expect, test } from "bun:test";
+import { expect, onTestFinished, setSystemTime, test } from "bun:test";
 import { Authority } from "../../../../src/server/serving/auth.ts";
 import { Grant } from "../../../../src/server/serving/grant.ts";
 import { rightsOf, shortLivedRights } from "../../../../src/server/serving/holders.ts";
 import { RateLimiter } from "../../../../src/server/serving/rate-limiter.ts";
+import { signToken } from "../../../../src/server/serving/signed-tokens.ts";
 
 const token = (secret: string) =>
   ({ secret, access: "full", scope: undefined, rate: undefined }) as const;
@@ -28,6 +29,25 @@ test("only a complete token is accepted", () => {
   ]) {
     expect(authority.grant(header)).toBeUndefined();
   }
+});
+
+test("a trickle of short-lived tokens does not pile up in the cache, and each stays valid until it expires", () => {
+  onTestFinished(() => setSystemTime());
+  const [authority, startMs] = [new Authority([token("secret")]), Date.now()];
+  const grantOf = (topics: string) =>
+    authority.signedGrant(
+      signToken({ access: "read", topics, expiresMs: startMs + 600_000 }, "secret"),
+    );
+  const first = grantOf("a");
+  grantOf("b");
+  expect(grantOf("a")).toBe(first);
+
+  setSystemTime(startMs + 120_000);
+  grantOf("c");
+  expect(grantOf("a")).not.toBe(first);
+  expect(["a", "c"].map((name) => grantOf("a")?.may("read", name))).toEqual([true, false]);
+  setSystemTime(startMs + 600_000);
+  expect(grantOf("a")).toBeUndefined();
 });
 
 test("a scope with several topics covers each of them, and has idempotency keys of its own", () => {

@@ -10,6 +10,9 @@ import { type Installation, OLD_COMMIT } from "../../support/workers/clients.ts"
 import { expectGivenBack, PATIENT, startWatched } from "../../support/workers/probes.ts";
 import { LANGUAGES, Scene, signalIfAlive } from "../../support/workers/scene.ts";
 
+/** Release 0.7.0, the first one with `ayder-worker`. */
+const FIRST_COMMAND_COMMIT = "e4632feadec203344d2b5169e967f33fd3312367";
+
 setDefaultTimeout(180_000);
 const HOUR_MS = 3_600_000;
 /** Longer than a client waits for a silent node. */
@@ -340,7 +343,7 @@ for (const { title, isThere, install } of LANGUAGES)
 
     for (const [version, installOld, options] of [
       ["0.6.0", install.old, ""],
-      ["0.7.0", install.firstCommand, "--processes 1"],
+      ["0.7.0", (folder) => install.released(folder, FIRST_COMMAND_COMMIT), "--processes 1"],
     ] as const)
       test.if(hasHistory)(
         `a worker of ${version} shares a set, and takes over at a stop`,

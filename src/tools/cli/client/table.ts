@@ -104,7 +104,7 @@ export const CLIENT_COMMANDS = {
     },
     examples: [
       `echo '{"page":"/docs"}' | ayder produce clicks`,
-      "seq 3 | ayder produce clicks --key u17",
+      `seq -f '{"page":"/%g"}' 3 | ayder produce clicks --key u17`,
     ],
   },
   import: {

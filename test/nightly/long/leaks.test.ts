@@ -13,9 +13,10 @@ import { call } from "../../support/process/node-client.ts";
 const LANES = 32;
 const ROUND_OPERATIONS = 10_000;
 const BYTES_MAX = 100;
-/** Compiled code and bounded caches grow at first. A leak never stops, so one level stretch of so many rounds acquits. */
+/** Compiled code and bounded caches grow at first. A leak never stops, so one level stretch of at least so many rounds acquits. */
 const LEVEL_ROUNDS = 3;
-const ROUNDS_MAX = 12;
+const ROUNDS_MAX = 24;
+const WARM_ROUNDS = 12;
 
 const directory = mkdtempSync(join(tmpdir(), "ayder-leaks-"));
 const HEAP_FILE = join(directory, "heap");
@@ -60,9 +61,11 @@ async function runRound(operation) {
   return { private: mib * 2 ** 20, heap: await liveHeapBytes() };
 }
 
+/** Private memory wanders by about 10 MiB, so the stretch grows with the run, which makes that count less. */
 function growthOf(sizes) {
-  const before = Math.min(...sizes.slice(-2 * LEVEL_ROUNDS, -LEVEL_ROUNDS));
-  return (Math.min(...sizes.slice(-LEVEL_ROUNDS)) - before) / (LEVEL_ROUNDS * ROUND_OPERATIONS);
+  const rounds = Math.max(LEVEL_ROUNDS, Math.floor(sizes.length / 3));
+  const before = Math.min(...sizes.slice(-2 * rounds, -rounds));
+  return (Math.min(...sizes.slice(-rounds)) - before) / (rounds * ROUND_OPERATIONS);
 }
 
 async function bytesPerOperation(operation) {
@@ -82,7 +85,7 @@ async function bytesPerOperation(operation) {
 
 // A fresh process grows for about ten rounds, which must not count against the first operation.
 beforeAll(async () => {
-  for (let round = 0; round < ROUNDS_MAX; round++) await runRound(operations.produce);
+  for (let round = 0; round < WARM_ROUNDS; round++) await runRound(operations.produce);
 }, 900_000);
 
 test.each(Object.keys(operations))(
@@ -97,8 +100,8 @@ test.each(Object.keys(operations))(
   900_000,
 );
 
-test("the judge finds an operation that keeps 500 bytes", async () => {
+test("the judge finds an operation that keeps a value of 200 bytes", async () => {
   const keep = async (i) =>
-    (await call(node.url, `/kv/kept/${i}`, { method: "PUT", body: "v".repeat(450) })).text();
+    (await call(node.url, `/kv/kept/${i}`, { method: "PUT", body: "v".repeat(200) })).text();
   expect(await bytesPerOperation(keep)).toBeGreaterThan(BYTES_MAX);
 }, 900_000);

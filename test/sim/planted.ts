@@ -28,15 +28,15 @@ export const PLANTED = {
     violation: /A write must hold whole entries|A sealed entry must have a valid header/,
     hint: 63,
   },
-  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 872 },
+  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 937 },
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
-  archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 140 },
+  archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 152 },
   archive_forgets_records: {
     violation: /The log has a gap|are missing from the log/,
-    hint: 26,
+    hint: 31,
   },
   reclaim_above_base: { violation: /The base must end between index/, hint: 1 },
-  index_trusted: { violation: /The log has a gap|are missing from the log/, hint: 125 },
+  index_trusted: { violation: /The log has a gap|are missing from the log/, hint: 132 },
   write_past_reservation: { violation: /wrote \d+ bytes beyond its reservation/, hint: 1 },
 } satisfies Record<string, Findable<NodeFeature>>;
 

@@ -157,7 +157,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   orphan_sent_again: [53, /is stored twice|refused, and (is )?stored/],
   schedule_progress_apart: [2, /has \S+ due at .*, not at/, ["schedules"]],
   schedule_pending_ignored: [4, /fires \S+ for \d+ again/, ["schedules"]],
-  schedule_survives_topic: [2, /has \d+ schedules, not/, ["schedules"]],
+  schedule_survives_topic: [3, /has \d+ schedules, not/, ["schedules"]],
   hook_pending_ignored: [2, STORED_AGAIN, ["hooks"]],
   hook_forgotten_early: [5, STORED_AGAIN, ["hooks"]],
   compressed_not_synced: [12, /lost what nobody took: Cannot find all of/, ["zstd"], restarts],

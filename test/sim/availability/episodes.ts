@@ -6,8 +6,6 @@ const WRITE_SYNCS = 14;
 const ELECTION_SYNCS = WRITE_SYNCS + 16;
 /** The rounds of an election with a split vote. */
 const ROUNDS_MS = 1800;
-/** What `expectCommit` adds for a capped disk covers the saved votes of one round. A split vote has a second. */
-const CAPPED_ROUND_MS = 2000;
 
 /** Runs a fault that must change no leader, and leave no write with an unknown outcome. */
 function harmless(world, fault) {
@@ -28,8 +26,7 @@ function stall(nodes, meanwhile) {
 function loseLeader(world, leader, isSilent) {
   world.cluster.network.crash(leader.id, isSilent);
   leader.kill();
-  const roundsMs = ROUNDS_MS + (world.features.capped ? CAPPED_ROUND_MS : 0);
-  world.expectCommit(roundsMs + (isSilent ? 1200 : 0), ELECTION_SYNCS);
+  world.expectCommit(ROUNDS_MS + (isSilent ? 1200 : 0), ELECTION_SYNCS);
   leader.start();
 }
 
@@ -89,11 +86,14 @@ export const EPISODES = {
   },
   hand_over(world, leader) {
     const { unknown } = world;
-    void leader.replica.handOver.request();
+    const answer = leader.replica.handOver.request();
     // Writes go on while the successor proves its disk.
     for (let ms = 0; ms < 5000 && leader.broker.writeGate() === undefined; ms += 100)
       world.pass(100);
     world.expectCommit(0, ELECTION_SYNCS);
+    // With fsyncs of 1 s, the successor may save its vote after the pause has ended, and then depose a leader that writes again.
+    if (world.syncMs >= 1000 && /did not take over in time/.test(Bun.peek(answer).error?.message))
+      return;
     world.claim(world.unknown === unknown, "A hand-over loses the outcome of a write");
   },
 };

@@ -20,7 +20,7 @@ export const AVAILABILITY_PLANTED = {
   /** All fsyncs of an election must fit into one round, which never gets longer. */
   hasty_rounds: {
     violation: /No write commits/,
-    hint: 1,
+    hint: 11,
     plant: () =>
       replace(Consensus.prototype, {
         drive(input) {

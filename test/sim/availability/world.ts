@@ -59,6 +59,7 @@ class World {
     this.syncMs = this.pick([5, 50, 200, 1000]);
     for (const { pace } of cluster.nodes) {
       pace.bytesPerSecond = features.capped ? (16 << 20) / SCALE : Infinity;
+      pace.scale = SCALE;
       pace.mergeMs = features.snapshots ? 120_000 : 0;
     }
     while (features.snapshots && !cluster.nodes.every(({ pace }) => pace.isMerging)) {
@@ -91,6 +92,7 @@ class World {
   #keepsUp = ({ broker, replica }) =>
     broker.status().reason === "" &&
     replica.raft.leaderId !== undefined &&
+    replica.raft.transferee === undefined &&
     replica.diskWatch.overdueMs <= this.syncMs;
 
   get term() {

@@ -7,6 +7,8 @@ import { diskQueueOf } from "../../../src/engine/log/mod.ts";
 export class DiskPace {
   syncMs = 1;
   bytesPerSecond = Infinity;
+  /** By how much the rate is below that of production. The Raft state has its full size, so its bytes count that much less. */
+  scale = 1;
   /** What a snapshot takes besides, as if the state were large. */
   mergeMs = 0;
   isStalled = false;
@@ -38,7 +40,8 @@ export class DiskPace {
       this.#queues.getOrInsert(queue, []).push({
         job,
         completions: poll.call(disk),
-        bytes: disk.files.writtenBytes - writtenBytes,
+        bytes:
+          (disk.files.writtenBytes - writtenBytes) / (job.kind === "write_slot" ? this.scale : 1),
         leftMs:
           (disk.files.syncs - syncs) * this.syncMs + (job.kind === "merge_base" ? this.mergeMs : 0),
       });

@@ -1,5 +1,5 @@
 // The benchmarks that `npm run bench` runs, with their arguments and the programs that they need. The arguments keep the
-// whole run at a little over an hour on two cores.
+// whole run at about an hour on two cores.
 
 import { PEERS } from "./peers/systems.ts";
 

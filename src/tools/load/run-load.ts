@@ -104,13 +104,18 @@ export async function runLoad(
   const connections = Array.from({ length: options.connections }, () => connectionOf(run));
   try {
     await Promise.all(connections.map((connection) => connection.open()));
-    const startedAt = performance.now();
+    let before = measure(serverPids);
+    const startedAt = before.at;
     const dueUntil = startedAt + options.warmupMs + options.durationMs;
+    // Without a warm-up, count before sending: a whole reply can arrive during a sleep of 0 ms.
+    if (options.warmupMs === 0) tally.open(startedAt, dueUntil);
     pacer.start(startedAt, dueUntil);
     if (pacer instanceof RatePacer) keepTicking(pacer, run, options.isSpinning === true);
-    await Bun.sleep(options.warmupMs);
-    const before = measure(serverPids);
-    tally.open(before.at, dueUntil);
+    if (options.warmupMs > 0) {
+      await Bun.sleep(options.warmupMs);
+      before = measure(serverPids);
+      tally.open(before.at, dueUntil);
+    }
     await watched(options, tally, { from: before.at, until: dueUntil });
     // A server that stalls for the whole period would leave nothing to report: measure until the stall ends.
     const isSilent = (): boolean => tally.replies + tally.records + tally.errors === 0;

@@ -2,11 +2,14 @@
 
 import { expect, test } from "bun:test";
 import { type ProtocolOptions, runLoadOver } from "../../../../bench/load/protocols.ts";
+import { Http1Connection } from "../../../../src/tools/load/http1-connection.ts";
 import {
   batchWork,
   consumeWork,
+  encodeHttp1,
   type LoadResult,
   produceWork,
+  runLoad,
   tailWork,
   type Work,
 } from "../../../../src/tools/load/mod.ts";
@@ -113,12 +116,10 @@ for (const protocol of ["http1", "http2"] as const) {
       return new Response(new ReadableStream({ pull }));
     });
 
-    const result = await load(server.url, tailWork(target, "text"), {
-      protocol,
-      connections: 1,
-      warmupMs: 0,
-      durationMs: 150,
-    });
+    const options = { protocol, connections: 1, warmupMs: 0, durationMs: 150 };
+    // A period can end in the middle of the stream, but never before its first line.
+    const isEnough = ({ records }: LoadResult): boolean => records === 0 || records >= 1000;
+    const result = await load(server.url, tailWork(target, "text"), options, isEnough);
 
     expect(result.records).toBe(1000);
     expect(result.replies).toBe(0);
@@ -148,6 +149,26 @@ for (const protocol of ["http1", "http2"] as const) {
   });
 }
 
+test("runLoad() counts from the first request if there is no warm-up", async () => {
+  const reply = Buffer.from("HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n1\n2\n3\n");
+  const work = tailWork(target, "text");
+  const options = { url: "http://127.0.0.1:1", work, connections: 1, warmupMs: 0, durationMs: 20 };
+
+  // A connection without a socket, whose reply arrives before any timer can fire.
+  const result = await runLoad(options, (run) => {
+    const connection = new Http1Connection(run);
+    const send = (intended: number, now: number): void => {
+      connection.send(intended, now);
+      queueMicrotask(() => connection.received(reply));
+    };
+    return { open: async () => run.pacer.idle({ send }, 0), close: () => connection.close() };
+  });
+
+  expect(result.records).toBe(3);
+  expect(result.bytesReceived).toBe(reply.length);
+  expect(result.bytesSent).toBe(encodeHttp1(work.request, "127.0.0.1:1").length);
+});
+
 test("runLoadOver() reconnects when the server closes a connection, and counts only unannounced closes as errors", async () => {
   let requests = 0;
   await using server = serve(() => {
@@ -155,7 +176,12 @@ test("runLoadOver() reconnects when the server closes a connection, and counts o
     return new Response("bye", { headers: { connection: "close" } });
   });
 
-  const result = await load(server.url, produceWork(target, 8), { durationMs: 150 });
+  const result = await load(
+    server.url,
+    produceWork(target, 8),
+    { durationMs: 150 },
+    ({ replies }) => replies > 6,
+  );
 
   expect(result.errors).toBe(0);
   expect(requests).toBeGreaterThan(6);

@@ -11,6 +11,8 @@ setDefaultTimeout(300_000);
 const DESCRIPTORS = 1024;
 const CONNECTIONS_MAX = 768;
 const CLIENTS = 1500;
+/** More clients than the limit, but too few to take all file descriptors, even if the node accepts them at once. */
+const FIRST_CLIENTS = 850;
 
 test.skipIf(process.platform !== "linux")(
   `about ${CONNECTIONS_MAX} of ${CLIENTS} clients are served, and others once those leave`,
@@ -35,10 +37,10 @@ test.skipIf(process.platform !== "linux")(
           },
         }).catch(() => undefined),
       );
-      // Connect in small bursts: the node accepts its whole listen backlog before it checks the connection limit.
       if (i % 50 === 49) await Bun.sleep(25);
+      // The node accepts its whole listen backlog before it checks the limit. The next test covers a burst that outruns it.
+      if (i === FIRST_CLIENTS - 1) await node.line("connections_full");
     }
-    await node.line("connections_full");
     await waitUntil("the first are served", () => served.size >= CONNECTIONS_MAX - 50);
     await Bun.sleep(300);
     const first = [...served];
@@ -50,7 +52,7 @@ test.skipIf(process.platform !== "linux")(
     for (const socket of first) socket.end();
     await waitUntil("those that waited are served", () => served.size >= first.length + 300);
 
-    expect(first.length).toBeLessThan(DESCRIPTORS);
+    expect(first.length).toBeLessThanOrEqual(FIRST_CLIENTS);
     expect(new Set(writes)).toEqual(new Set([200]));
     expect((await node.kill("SIGTERM")).code).toBe(0);
     await Promise.all(opening);

@@ -5,6 +5,7 @@
 // A frame: u32 number of bytes, i32 kind, `FRAME_NUMBERS` doubles, bytes. Its length is a multiple of 8.
 
 import { assert } from "./assert.ts";
+import { relieveMemory } from "./collector.ts";
 
 /** How many 64-bit numbers the header of each frame between threads has. The frame's kind defines their meaning, and how many are used. */
 export const FRAME_NUMBERS = 11;
@@ -41,6 +42,12 @@ class Block {
     this.numbers = new Float64Array(memory, from);
     this.bytes = new Uint8Array(memory, from);
   }
+}
+
+/** Allocates a block for a frame outside the ring buffer. It is garbage once the frame has crossed. */
+function ownBlock(length: number): Block {
+  relieveMemory(length);
+  return new Block(new ArrayBuffer(length));
 }
 
 /** The writing end of a queue between two threads. `begin` a frame, fill in its numbers and bytes at once, and `publish`. */
@@ -80,7 +87,7 @@ export class QueueWriter {
     const place = isInOrder && length <= this.#size / 4 ? this.#reserve(length) : -1;
     let block = this.#ring;
     if (place < 0) {
-      block = new Block(new ArrayBuffer(length));
+      block = ownBlock(length);
       this.#waiting.push(block);
     }
     const start = Math.max(place, 0);
@@ -224,7 +231,7 @@ export class QueueReader {
   }
 
   #join(length: number, from: number, byteCount: number): void {
-    this.#whole ??= new Block(new ArrayBuffer(length));
+    this.#whole ??= ownBlock(length);
     const { bytes, words, numbers } = this.#whole;
     bytes.set(this.#ring.bytes.subarray(from, from + byteCount), this.#arrived);
     this.#arrived += byteCount;

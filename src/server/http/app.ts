@@ -117,7 +117,11 @@ export function createApp(services: HttpServices, routes: readonly Route[]): App
   const guarded = routes.map(
     (route): Route => ({ ...route, serve: (request, params) => serve(route, request, params) }),
   );
-  return elysiaApp(services, guarded, leftOver);
+  // Elysia's own HEAD would copy a shared file for each request of an HTTP thread, to find its length.
+  const heads = guarded
+    .filter(({ tag }) => tag === "docs")
+    .map((route) => ({ ...route, method: "HEAD" as const }));
+  return elysiaApp(services, [...guarded, ...heads], leftOver);
 }
 
 /** Without a token, a client must not find out which paths exist. The supported methods of a known path are public. */

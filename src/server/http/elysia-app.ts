@@ -12,7 +12,7 @@ export type App = ReturnType<typeof elysiaApp>;
 /** Creates an app with these routes. `leftOver` answers all other requests. */
 export function elysiaApp(
   services: Pick<WriteServices, "errors" | "logger">,
-  routes: readonly Pick<Route, "method" | "path" | "serve">[],
+  routes: readonly (Pick<Route, "path" | "serve"> & { method: Route["method"] | "HEAD" })[],
   leftOver: (request: Request) => Response | Promise<Response>,
 ) {
   // Elysia parses the source of handlers to find out what they use. Handlers that use only `request` and `params` avoid

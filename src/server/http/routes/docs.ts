@@ -7,7 +7,8 @@ import * as v from "valibot";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { guarded } from "../guarded.ts";
-import { jsonReply, textReply } from "../reply/replies.ts";
+import { JSON_HEADERS, jsonReply } from "../reply/replies.ts";
+import { sharedReply } from "../reply/shared-reply.ts";
 import type { Handler, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { nameInPath, searchWords } from "../schemas/parameters.ts";
@@ -71,23 +72,27 @@ const CONSOLE_HEADERS = {
   "cache-control": "no-cache",
 };
 
+const consoleBlobs = new Map<string, Blob>();
+
 const consoleFile = async (request: Request, path: string): Promise<Outcome> => {
   const { CONSOLE } = await import("../../console/mod.ts");
   const file = CONSOLE[path];
   if (file === undefined) return fail(refuse("not_found", "The console has no such file"));
   const headers = { ...CONSOLE_HEADERS, "content-type": file.type };
-  return succeed(
-    new Response(path === "/" ? relative(request, file.text) : file.text, { headers }),
-  );
+  if (path === "/") return succeed(new Response(relative(request, file.text), { headers }));
+  const blob = consoleBlobs.getOrInsertComputed(path, () => new Blob([file.text]));
+  return succeed(sharedReply(blob, { headers }));
 };
 
-const asset = (path: string, type: string) => () =>
-  succeed(
+function asset(path: string, type: string): Handler {
+  const headers = { "content-type": type, "cache-control": "max-age=3600" };
+  let file: Blob | undefined;
+  return () => {
     // In the npm package, the path is relative to the bundle.
-    new Response(Bun.file(resolve(import.meta.dir, path)), {
-      headers: { "content-type": type, "cache-control": "max-age=3600" },
-    }),
-  );
+    file ??= Bun.file(resolve(import.meta.dir, path));
+    return succeed(sharedReply(file, { headers }));
+  };
+}
 
 /** Replies with a file of the documentation. The headers allow inline styles, which its drawings contain. */
 const docsFile = ({ type, text }: { readonly type: string; readonly text: string }) =>
@@ -231,14 +236,15 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
     v.looseObject({}),
   );
   // The OpenAPI document. It is generated, and its generator imported, only at the first request, to keep the node's start fast.
-  let text: Promise<string> | undefined;
+  let file: Promise<Blob> | undefined;
   docs.push([
     openApi,
     async () => {
-      text ??= import("../openapi.ts").then(({ openApiText }) =>
-        openApiText(services.version, [...api, ...docs.map(([described]) => described)]),
-      );
-      return succeed(textReply(await text));
+      file ??= import("../openapi.ts").then(async ({ openApiText }) => {
+        const routes = [...api, ...docs.map(([described]) => described)];
+        return new Blob([await openApiText(services.version, routes), "\n"]);
+      });
+      return succeed(sharedReply(await file, JSON_HEADERS));
     },
   ]);
   return docs.map(([described, handler]) => guarded(services, described, handler));

@@ -56,6 +56,10 @@ export const TO_HTTP = {
   answer: 9,
   /** Frame that reports a refused operation. Field: request number. Bytes: the refusal as JSON. */
   callRefused: 10,
+  /** Frame with the file of shared replies, which the HTTP thread keeps. Field: the file's number. Bytes: its content. */
+  file: 11,
+  /** A reply whose body is such a file. Fields: request number, status, the file's number. Bytes: the headers as JSON. */
+  sharedReply: 12,
 } as const;
 
 /** How much of the HTTP body a reply frame holds: all (sent with its length), all (sent in chunks), or only the beginning. */

@@ -14,6 +14,7 @@
 // outcomes and the replies. Tokens, certificates and the stop arrive as messages instead.
 
 import { type Config, type Holder, type Hook, holdersOf } from "../../../base/config/mod.ts";
+import { relieveMemory } from "../../../base/lib/collector.ts";
 import type { Logger } from "../../../base/lib/logger.ts";
 import { LoopTrace } from "../../../base/lib/loop-trace.ts";
 import { QueueReader, QueueWriter, type TakeFrame } from "../../../base/lib/shared-queue.ts";
@@ -211,6 +212,8 @@ export class HttpThread {
     this.#nowMs = performance.now();
     this.#in.drain();
     this.#publish();
+    // Each reply is copied here, and no other thread can collect those copies.
+    relieveMemory();
   }
 
   /** Replaces the tokens and users that this HTTP thread accepts. The first call comes before the thread listens. */
@@ -353,6 +356,14 @@ export class HttpThread {
         const body = bytes.subarray(from + third, from + byteCount);
         const headers = JSON.parse(text(from + third)) as Head;
         this.#requests.replied(first, second, headers, body, numbers[at + 3] as number);
+        return;
+      }
+      case TO_HTTP.file:
+        this.#requests.keepFile(first, bytes.subarray(from, from + byteCount));
+        return;
+      case TO_HTTP.sharedReply: {
+        const headers = JSON.parse(text(from + byteCount)) as Head;
+        this.#requests.repliedShared(first, second, headers, third);
         return;
       }
       case TO_HTTP.answer:

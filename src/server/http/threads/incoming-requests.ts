@@ -8,6 +8,7 @@ import type { ClientSignal } from "../../serving/mod.ts";
 import { confirmedRefusal, failed, revealsState } from "../failures.ts";
 import type { Operation } from "../operation.ts";
 import { isChunked } from "../reply/replies.ts";
+import { sharedFileOf } from "../reply/shared-reply.ts";
 import { isStreamed } from "../reply/streamed-reply.ts";
 import type { HttpServices } from "../services.ts";
 import { BODY, TO_HTTP } from "./frames.ts";
@@ -61,6 +62,8 @@ export class IncomingRequests {
   readonly #send: () => void;
   readonly #open = new Map<number, Open>();
   readonly #numbers = new WeakMap<Request, number>();
+  /** The numbers of the files that the HTTP thread has. Each resolves once its file is sent. */
+  readonly #files = new Map<Blob, Promise<number>>();
 
   /** @param send Schedules `out.publish()`, so that frames are published to the other thread in batches. */
   constructor(backend: ThreadBackend, out: QueueWriter, send: () => void) {
@@ -104,11 +107,24 @@ export class IncomingRequests {
       reply.body?.cancel().catch(() => undefined);
       return;
     }
+    const file = sharedFileOf(reply);
+    if (file !== undefined) return await this.#replyShared(number, reply, file);
     const isLong = isStreamed(reply);
     const bytes = isLong ? NO_BYTES : await reply.bytes();
     if (isLong) open.rest = reply.body?.getReader() as typeof open.rest;
     else this.#open.delete(number);
     this.#reply(number, reply, bytes, isLong);
+  }
+
+  async #replyShared(number: number, reply: Response, file: Blob): Promise<void> {
+    const head = Buffer.from(JSON.stringify([...reply.headers]));
+    const fileNumber = await this.#files.getOrInsertComputed(file, async () => {
+      const next = this.#files.size;
+      this.#write(TO_HTTP.file, [next], await file.bytes());
+      return next;
+    });
+    this.#open.delete(number);
+    this.#write(TO_HTTP.sharedReply, [number, reply.status, fileNumber], head);
   }
 
   /**

@@ -5,10 +5,11 @@
 // thread can finish.
 
 import type { Config } from "../../../base/config/mod.ts";
+import { assert } from "../../../base/lib/assert.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { QueueWriter } from "../../../base/lib/shared-queue.ts";
 import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
-import type { Account, Authority } from "../../serving/mod.ts";
+import { type Account, type Authority, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { accountOf, grantOf, verifying } from "../access.ts";
 import { plainHeaders } from "../body/packed-body.ts";
 import type { BodyServices } from "../body/read-body.ts";
@@ -45,12 +46,18 @@ interface Queued {
   readonly field: number;
   readonly head: Uint8Array;
   readonly body: Body;
+  /** Called when the main thread has read the frame. Only for a frame that fills the window alone. */
+  readonly onRead?: (() => void) | undefined;
 }
 
 /** The flow-control window: bytes of forwarded requests that the main thread may have unread. A single request may be larger. */
 const WINDOW_BYTES = 128 << 10;
 /** Overhead that each request adds to the flow-control window, so that at most 64 small requests are unread. */
 const REQUEST_BYTES = 2 << 10;
+
+/** Further copies of an operation on its way: a frame in each thread, and the text and the values in the main thread. */
+const CALL_COPIES = 4;
+assert(SLIGHT_BYTES / CALL_COPIES >= WINDOW_BYTES, "A large operation must fill the window");
 
 const NO_BODY: Body = { bytes: new Uint8Array(0), reserved: 0 };
 /** Replies with these statuses cannot have a body. */
@@ -70,12 +77,16 @@ export class OutgoingRequests {
   readonly #send: () => void;
   readonly #bodies = new WeakMap<Request, Uint8Array>();
   readonly #open = new Map<number, Open>();
+  /** The files of shared replies, by their numbers. */
+  readonly #files = new Map<number, Blob>();
   /** Requests that wait for space in the flow-control window, oldest first. */
   readonly #queued = new Map<number, Queued>();
   /** Bytes of forwarded requests that the main thread has not confirmed as read: the used part of the flow-control window. */
   #unreadBytes = 0;
   /** Bytes of requests that were forwarded to the main thread since the last flow-control (`window`) frame. */
   #unmarkedBytes = 0;
+  /** The `onRead` of the frame that was sent last. */
+  #onRead: Queued["onRead"];
   #last = 0;
   /** Number of operations that wait for their outcome. */
   calls = 0;
@@ -147,6 +158,21 @@ export class OutgoingRequests {
   /** Has the main thread run a checked operation. @param index Its index in `OPERATIONS`. */
   call(index: number, checked: unknown, request: Request): Promise<Outcome> {
     const bytes = Buffer.from(JSON.stringify(checked));
+    const workBytes = CALL_COPIES * bytes.length;
+    if (workBytes <= SLIGHT_BYTES) return this.#call(index, bytes, request);
+    const { scope } = accountOf(this.#services, request);
+    const { promise, resolve } = Promise.withResolvers<Outcome>();
+    // The step ends once the main thread has read the operation, because a lease may then wait for long.
+    const begin = (): void =>
+      resolve(this.#call(index, bytes, request, step.end).finally(step.end));
+    const step = this.#services.memoryGate.ask("operation", scope, workBytes, (refusal) =>
+      refusal === undefined ? begin() : resolve(fail(refusal)),
+    );
+    if (!step.isWaiting) begin();
+    return promise;
+  }
+
+  #call(index: number, bytes: Uint8Array, request: Request, onRead?: () => void): Promise<Outcome> {
     // Only an operation that must wait for the window stays in this thread's memory.
     const reserved = this.#unreadBytes < WINDOW_BYTES ? 0 : bytes.length;
     const account = reserved > 0 ? accountOf(this.#services, request) : undefined;
@@ -159,7 +185,13 @@ export class OutgoingRequests {
     this.calls += 1;
     this.#begin(
       request,
-      { kind: TO_LOG.call, field: index, head: NO_BODY.bytes, body: { bytes, reserved, account } },
+      {
+        kind: TO_LOG.call,
+        field: index,
+        head: NO_BODY.bytes,
+        body: { bytes, reserved, account },
+        onRead,
+      },
       (reply) => end(succeed(reply)),
       (refusal) => end(fail(refusal)),
     );
@@ -194,14 +226,19 @@ export class OutgoingRequests {
   /** Frees `bytes` of the flow-control window for requests forwarded to the main thread, once that thread has read them. */
   freeWindow(bytes: number): void {
     this.#unreadBytes -= bytes;
+    if (this.#unreadBytes < WINDOW_BYTES) {
+      this.#onRead?.();
+      this.#onRead = undefined;
+    }
     this.#sendQueued();
   }
 
   #sendQueued(): void {
     const out = this.#out;
-    for (const [number, { kind, field, head, body }] of this.#queued) {
+    for (const [number, { kind, field, head, body, onRead }] of this.#queued) {
       if (this.#unreadBytes >= WINDOW_BYTES) return;
       this.#queued.delete(number);
+      this.#onRead = onRead;
       const length = head.length + body.bytes.length;
       out.begin(kind, length);
       out.numbers[out.at] = number;
@@ -261,6 +298,19 @@ export class OutgoingRequests {
       { highWaterMark: 0 },
     );
     open.reply(new Response(body, init));
+  }
+
+  /** Keeps the file of shared replies. @param bytes May be overwritten after the call. */
+  keepFile(fileNumber: number, bytes: Uint8Array): void {
+    this.#files.set(fileNumber, new Blob([bytes.slice()]));
+  }
+
+  /** Handles a reply whose body is a file that this thread has. */
+  repliedShared(number: number, status: number, headers: Head, fileNumber: number): void {
+    const [open, file] = [this.#open.get(number), this.#files.get(fileNumber)];
+    assert(file !== undefined, "A file must arrive before its replies");
+    this.#open.delete(number);
+    open?.reply(new Response(file, { status, headers: headers as [string, string][] }));
   }
 
   /** Handles the JSON reply to an operation. The arguments are those of `replied`. */

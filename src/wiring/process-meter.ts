@@ -63,6 +63,10 @@ export function memoryTicker(serving: Serving): () => void {
   return () => {
     relieveMemory();
     meter.tick(performance.now());
-    memoryGate.publish(pool.usedBytes + pool.measuredBytes, queries.recentBytes);
+    memoryGate.publish(
+      pool.usedBytes + pool.measuredBytes,
+      queries.recentBytes,
+      queries.lingeringBytes,
+    );
   };
 }

@@ -19,6 +19,9 @@ const ENVIRONMENT = { BUN_FEATURE_FLAG_NO_ORPHANS: "1" };
 /** The nice value of a long-running query process. The node, at 0, gets ten times as much CPU time. */
 const LOW_PRIORITY = 10;
 
+/** A killed process usually gives its memory back within so many milliseconds. */
+const EXIT_MS = 20;
+
 const ignore = (): void => undefined;
 
 /** The node's handle for one child process that runs queries, one request at a time. */
@@ -31,9 +34,10 @@ export class QueryProcess {
   hasEnded = false;
   /** Whether the CPU priority of the query process was lowered. */
   isSlow = false;
+  #killedMs = Infinity;
 
   /** @param program The command line that starts this program. The query process is started with it. */
-  constructor(program: readonly string[], libraryPath: string | undefined) {
+  constructor(program: readonly string[], libraryPath: string | undefined, onExit: () => void) {
     this.#child = Bun.spawn([...program, QUERY_PROCESS_COMMAND], {
       cwd: "/",
       env: { ...ENVIRONMENT, LD_LIBRARY_PATH: libraryPath },
@@ -42,6 +46,7 @@ export class QueryProcess {
       stderr: "ignore",
       onExit: () => {
         this.hasEnded = true;
+        onExit();
       },
     });
     // A running query process must not keep the node from exiting.
@@ -57,6 +62,11 @@ export class QueryProcess {
   /** Bytes of private memory of the query process; 0 when the process has ended. */
   get memoryBytes(): number {
     return this.hasEnded ? 0 : privateBytes(this.#child.pid);
+  }
+
+  /** The memory of a killed process that is slow to exit. It needs a turn for that, which takes long at a low priority. */
+  get lingeringBytes(): number {
+    return performance.now() > this.#killedMs + EXIT_MS ? privateBytes(this.#child.pid) : 0;
   }
 
   /** Lowers the CPU priority of the query process below that of the node. This cannot be undone. */
@@ -116,6 +126,7 @@ export class QueryProcess {
   /** Kills the query process at once. */
   kill(): void {
     this.hasEnded = true;
+    this.#killedMs = Math.min(this.#killedMs, performance.now());
     this.#child.kill("SIGKILL");
   }
 }

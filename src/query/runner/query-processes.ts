@@ -101,6 +101,8 @@ export class QueryProcesses {
   readonly #running = new Set<Run>();
   readonly #waiting = new Set<Run>();
   readonly #starting = new Set<QueryProcess>();
+  /** All processes that have not exited, also the killed ones. */
+  readonly #existing = new Set<QueryProcess>();
   /** The timer of the next `#check`. */
   #watch: { readonly atMs: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
   #isStopped = false;
@@ -158,6 +160,11 @@ export class QueryProcesses {
     return this.#size === 0 ? 0 : this.#lastBytes;
   }
 
+  /** The memory that killed processes still have. Nothing can free it sooner, so all other work must leave room for it. */
+  get lingeringBytes(): number {
+    return sum([...this.#existing].map(({ lingeringBytes }) => lingeringBytes));
+  }
+
   /** Measures the memory of the node's own process and of all query processes, and how much these may take now. */
   readonly #measure = () => {
     const nodeBytes = this.#nodeBytes();
@@ -177,7 +184,8 @@ export class QueryProcesses {
   }
 
   #budget(): MemoryBudget {
-    return new MemoryBudget(this.#limitBytes, this.#nodeBytes() + this.promisedBytes());
+    const otherBytes = this.#nodeBytes() + this.promisedBytes() + this.lingeringBytes;
+    return new MemoryBudget(this.#limitBytes, otherBytes);
   }
 
   /** What one query could take without other queries and requests. */
@@ -362,7 +370,10 @@ export class QueryProcesses {
     if (!isNeeded || this.#isStopped || this.#size >= this.#processesMax) return;
     if (!this.#budget().admits(bytesOf(this.#alive), this.#starting.size)) return;
     try {
-      const process = new QueryProcess(this.#program, this.#libraryPath);
+      const process = new QueryProcess(this.#program, this.#libraryPath, () =>
+        this.#existing.delete(process),
+      );
+      this.#existing.add(process);
       this.#starting.add(process);
       process.hasStarted().then((hasStarted) => {
         this.#starting.delete(process);

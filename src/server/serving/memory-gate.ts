@@ -42,7 +42,7 @@ const POLL_MS = 20;
  * Indexes into the shared array. From `held` on, each thread has one slot for the estimates of its
  * running steps.
  */
-const AT = { lasting: 0, queries: 1, held: 2 };
+const AT = { lasting: 0, queries: 1, lingering: 2, held: 3 };
 
 /** One piece of large work, from its request to its `end`. */
 export interface Step {
@@ -126,8 +126,12 @@ export class MemoryGate {
     return this.#classes.values().reduce((sum, workClass) => sum + workClass.waiting.length, 0);
   }
 
-  /** Tells all threads what the node takes when no request runs, and what its query processes take. */
-  publish(lastingBytes: number, queryBytes: number): void {
+  /**
+   * Tells all threads what the node takes when no request runs, and what its query processes take.
+   * @param lingeringBytes What killed query processes still take, which no step can have.
+   */
+  publish(lastingBytes: number, queryBytes: number, lingeringBytes = 0): void {
+    this.#numbers[AT.lingering] = lingeringBytes;
     this.#numbers[AT.lasting] = lastingBytes;
     this.#numbers[AT.queries] = queryBytes;
   }
@@ -139,7 +143,8 @@ export class MemoryGate {
       this.#limitBytes - this.#reserveBytes,
       (this.#numbers[AT.lasting] as number) + this.#reserveBytes / 2,
     );
-    return this.#isEnforced ? ceilingBytes - this.measure() - this.heldBytes : Infinity;
+    const takenBytes = this.heldBytes + (this.#numbers[AT.lingering] as number);
+    return this.#isEnforced ? ceilingBytes - this.measure() - takenBytes : Infinity;
   }
 
   /** Whether there is headroom for so many bytes, if need be after a collection. For work that cannot wait, such as an arriving body. */

@@ -1,12 +1,12 @@
 // Query processes that share little memory, and SQL tables of more than 1 GiB.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { createLogger } from "../../../src/base/lib/logger.ts";
 import { putRecord, RecordCursor, recordSize } from "../../../src/base/model/record.ts";
 import { DatabaseImage } from "../../../src/query/runner/child/database-image.ts";
 import { openDatabase } from "../../../src/query/runner/child/sql-statement.ts";
 import { type QueryHost, QueryProcesses } from "../../../src/query/runner/mod.ts";
-import { program } from "../../support/process/node.ts";
+import { program, waitUntil } from "../../support/process/node.ts";
 
 const MIB = 1 << 20;
 /** This process is the node, but its real memory changes whenever it collects the garbage of earlier test files. */
@@ -28,7 +28,11 @@ function poolWith(mib: number) {
     nodeBytes: () => NODE_BYTES,
   });
   /** Sorts so many megabytes, and holds them until `send` resolves. */
-  const sort = (megabytes: number, send: QueryHost["send"] = () => Promise.resolve(true)) =>
+  const sort = (
+    megabytes: number,
+    send: QueryHost["send"] = () => Promise.resolve(true),
+    signal = new AbortController().signal,
+  ) =>
     pool.run({
       request: {
         kind: "sql",
@@ -43,10 +47,43 @@ function poolWith(mib: number) {
         send,
       },
       timeMsMax: 280_000,
-      signal: new AbortController().signal,
+      signal,
     });
   return { pool, sort, [Symbol.dispose]: () => pool.stop() };
 }
+
+test("a killed process counts until it has given its memory back", async () => {
+  using shared = poolWith(450);
+  const spawn = Bun.spawn;
+  let letDie = (): void => undefined;
+  // As a process of low priority on a busy machine, which gets no turn to exit.
+  using _slowToDie = spyOn(Bun, "spawn").mockImplementationOnce((...args) => {
+    const child = spawn(...args);
+    letDie = () => void process.kill(child.pid, "SIGKILL");
+    child.kill = () => void process.kill(child.pid, "SIGSTOP");
+    return child;
+  });
+  const [holds, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+  const client = new AbortController();
+  const hold = () => {
+    holds.resolve();
+    return mayEnd.promise;
+  };
+  const killed = shared.sort(120, hold, client.signal);
+  await holds.promise;
+  client.abort();
+  mayEnd.resolve(false);
+  await killed;
+
+  const beside = await shared.sort(280);
+  const lingeringBytes = shared.pool.lingeringBytes;
+  letDie();
+
+  expect(beside).toMatchObject({ error: { code: "overloaded" } });
+  expect(lingeringBytes).toBeGreaterThan(120 * MIB);
+  await waitUntil("it has ended", () => shared.pool.lingeringBytes === 0);
+  expect((await shared.sort(280)).ok).toBe(true);
+});
 
 test("a query that does not fit beside an older one fails as overloaded, and fits afterwards", async () => {
   using shared = poolWith(450);

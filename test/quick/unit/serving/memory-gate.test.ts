@@ -180,6 +180,15 @@ test("query processes give way to a step that leaves little room", () => {
   expect(promised).toEqual([40]);
 });
 
+test("a step waits for the memory of a killed query process", () => {
+  const { gate, ask } = gateAt(300);
+  gate.publish(0, 0, 150 * MIB);
+  expect(gate.headroomBytes()).toBe(30 * MIB);
+  const step = ask(40);
+  expect(step.isWaiting).toBe(true);
+  step.end();
+});
+
 test("a task that throws gives back its room", async () => {
   const { gate } = gateAt(100);
   const broken = () => {

@@ -91,7 +91,9 @@ export function watchSorts({ log }: Replica, observer: SortObserver): void {
     }
   };
   rewriter.replace = (olds, archive, ...rest) => {
-    if (sorted === undefined || olds[0] !== sorted) return replaceFiles(olds, archive, ...rest);
+    // A repair may replace the file during its sort, which then gives up.
+    if (sorted === undefined || olds[0] !== sorted || sorted.isRepairing)
+      return replaceFiles(olds, archive, ...rest);
     const [before, after] = reclaimedAtAround(() => replaceFiles(olds, archive, ...rest));
     // Entries far smaller than those of production give each chunk a header of its own.
     const hasTinyEntries = (observer.limits?.archiveEntryBytes ?? Infinity) < 1000;

@@ -15,7 +15,8 @@ const ROUND_OPERATIONS = 10_000;
 const BYTES_MAX = 100;
 /** Compiled code and bounded caches grow at first. A leak never stops, so one level stretch of at least so many rounds acquits. */
 const LEVEL_ROUNDS = 3;
-const ROUNDS_MAX = 24;
+/** Topics that come and go raise private memory for about 20 rounds, and two stretches must fit after that. */
+const ROUNDS_MAX = 60;
 const WARM_ROUNDS = 12;
 
 const directory = mkdtempSync(join(tmpdir(), "ayder-leaks-"));
@@ -61,7 +62,7 @@ async function runRound(operation) {
   return { private: mib * 2 ** 20, heap: await liveHeapBytes() };
 }
 
-/** Private memory wanders by about 10 MiB, so the stretch grows with the run, which makes that count less. */
+/** Private memory wanders by tens of MiB, so the stretch grows with the run, which makes that count less. */
 function growthOf(sizes) {
   const rounds = Math.max(LEVEL_ROUNDS, Math.floor(sizes.length / 3));
   const before = Math.min(...sizes.slice(-2 * rounds, -rounds));

@@ -24,13 +24,13 @@ export function likelyUnit(number: number): TimeUnit | undefined {
   return number < 1e17 ? "us" : "ns";
 }
 
-/** The warning for a parameter in milliseconds whose value looks like a time in another form; empty if it does not. */
-export function unitWarnings(parameter: string, ms: number | undefined): readonly string[] {
-  if (ms === undefined) return [];
-  const unit = likelyUnit(ms) ?? "ms";
+/** Less can be a last day such as 9999-12-31 in milliseconds. In microseconds, this is the year 2001. */
+const FINER_MIN = 1e15;
+
+/** The rule that a number of milliseconds since 1970 breaks if it looks like a time in another form; otherwise undefined. */
+export function otherUnitRule(ms: number): string | undefined {
+  const unit = ms < 1e14 || ms >= FINER_MIN ? (likelyUnit(ms) ?? "ms") : "ms";
   const isDate = timeInDigits(ms) !== undefined;
-  if (unit === "ms" && !isDate) return [];
-  return [
-    `Parameter ${parameter} is ${ms}: it was read as milliseconds since 1970, but looks like ${isDate ? "a date" : UNIT_NAMES[unit]}`,
-  ];
+  if (unit === "ms" && !isDate) return undefined;
+  return `must be milliseconds since 1970, but looks like ${isDate ? "a date" : UNIT_NAMES[unit]}`;
 }

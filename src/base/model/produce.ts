@@ -13,6 +13,8 @@ export interface ProduceRequest {
   partition: number;
   key: Uint8Array | undefined;
   idempotencyKey: Uint8Array | undefined;
+  /** Whether other content under a known idempotency key is refused, instead of answered as a repeat that differs. */
+  refusesReuse?: boolean;
   /** The offset that the request's first record must get for the write to succeed; -1 for any offset. */
   expectedOffset: number;
   ack: Ack;
@@ -38,6 +40,7 @@ export const emptyRequest = (): ProduceRequest => ({
   partition: -1,
   key: undefined,
   idempotencyKey: undefined,
+  refusesReuse: false,
   expectedOffset: -1,
   ack: "configured",
   headers: undefined,

@@ -58,7 +58,10 @@ export class Producer {
     if (key !== undefined) this.#keys.guard.beforeKeys(1);
     const known = this.earlier(request);
     if (known !== undefined) {
-      this.#keys.repeat(waiter, known, this.duplicateOf(known, request));
+      const duplicate = this.duplicateOf(known, request);
+      if (duplicate === DUPLICATE.differs && request.refusesReuse === true)
+        this.#keys.refuseLater(waiter, refuse("idempotency_key_reused"));
+      else this.#keys.repeat(waiter, known, duplicate);
       return undefined;
     }
     const refusal = unfit ?? replica.gate.diskRefusal;
@@ -126,7 +129,7 @@ export class Producer {
   }
 
   /**
-   * 1 if a request has the content of the one that `earlier` has just found, else 2. Other content is no error, since a
+   * 1 if a request has the content of the one that `earlier` has just found, else 2. Other content need not be an error, since a
    * client may put a new timestamp into a retry.
    */
   duplicateOf(known: Readonly<Remembered>, request: ProduceRequest): number {
@@ -141,6 +144,8 @@ export class Producer {
         this.#matches(known, request, other, !printsTraces))
     )
       return DUPLICATE.yes;
+    // A refusal loses no record.
+    if (request.refusesReuse === true) return DUPLICATE.differs;
     const { differing } = this;
     differing.records += request.count;
     differing.topic = this.#replica.state.byId(request.topicId)?.name ?? "";

@@ -11,8 +11,6 @@ export interface SqlRequest {
   readonly sql: string;
   readonly params: readonly (string | number | bigint | boolean | null)[];
   readonly form: ReplyForm;
-  /** Warnings of the node about the request, for the reply. */
-  readonly warnings?: readonly string[];
   /** Set if CSV has the exact texts, even those that a spreadsheet would run. */
   readonly keepsFormulas?: boolean;
   /** Set if lines of CSV end in LF instead of CRLF. */

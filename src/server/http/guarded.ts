@@ -4,7 +4,7 @@
 // `guarded` takes each request through these steps:
 //
 // 1. It checks the token, its rights and its rate, and for a write whether this node accepts
-//    writes.
+//    writes. A change refuses the URL parameters that it does not know.
 // 2. It runs the handler. A GET runs as a step at the memory gate unless its route opts out, and a
 //    request that needs `admin` is written to the audit log.
 // 3. Before it tells a writer that a topic is missing, it confirms that this node still leads,
@@ -19,18 +19,19 @@ import { type Grant, Overtaken, PUBLIC_GRANT, SLIGHT_BYTES } from "../serving/mo
 import { accessRefusal, grantInUrl, grantOf, verifying } from "./access.ts";
 import { afterBody } from "./body/read-on.ts";
 import { confirmedRefusal, failed, revealsState } from "./failures.ts";
-import { urlWarnings } from "./guards.ts";
 import {
   type Call,
   type Handler,
+  isExacting,
   isWrite,
   type Outcome,
   type Params,
   type Route,
   type RouteDoc,
 } from "./route.ts";
+import { urlCheckOf, urlWarnings } from "./schemas/unknown-parameters.ts";
 import type { RouteServices } from "./services.ts";
-import { warned } from "./with-json.ts";
+import { warned, withoutBody } from "./with-json.ts";
 
 /** Runs a route that needs the right `admin`, and logs the request if it has taken effect, or may still do so. */
 async function audited({ audit }: RouteServices, call: Call, handler: Handler): Promise<Outcome> {
@@ -73,7 +74,11 @@ const noGate = (): undefined => undefined;
  * writes. The wrapper also counts the reply for metrics, and turns errors into `internal_error`.
  */
 export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): Route {
-  const handler = atMemoryGate(services, doc, own);
+  const checkUrl = isExacting(doc) ? urlCheckOf(doc) : undefined;
+  const handler: Handler =
+    checkUrl !== undefined && doc.body === undefined
+      ? (call) => withoutBody(services, call, own)
+      : atMemoryGate(services, doc, own);
   const stats = services.stats.route(doc.method, doc.path);
   const name = `${doc.method} ${doc.path}`;
   const isGated = isWrite(doc);
@@ -89,7 +94,8 @@ export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): R
     if (doc.access === "open") return succeed(PUBLIC_GRANT);
     const grant = grantOf(services, request) ?? grantInUrl(services, doc, request);
     if (grant === undefined) return fail(refuse("unauthorized"));
-    const refusal = accessRefusal(doc, grant, params, isCounted) ?? gate();
+    const refusal =
+      accessRefusal(doc, grant, params, isCounted) ?? gate() ?? checkUrl?.(request.url);
     return refusal === undefined ? succeed(grant) : fail(refusal);
   };
   const finish = (outcome: Outcome, request: Request, startedNs: number): Response => {
@@ -124,12 +130,11 @@ export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): R
           verified.ok ? serve(request, params) : refused(verified.error),
         );
       }
-      const warnings = urlWarnings(request.url, doc.query, isGated);
-      if (!warnings.ok) return refused(warnings.error);
+      const warnings = checkUrl === undefined ? urlWarnings(request.url, doc.query) : [];
       const { authority } = services;
       const call = { doc, request, params, grant: admitted.value, authority, gate };
       const handled = doc.access === "full" ? audited(services, call, handler) : handler(call);
-      const outcome = warnings.value.length === 0 ? handled : warned(handled, warnings.value);
+      const outcome = warnings.length === 0 ? handled : warned(handled, warnings);
       const answer = isGated ? confirmed(outcome) : outcome;
       const end = (settled: Outcome): Response | Promise<Response> =>
         settled.ok ? finish(settled, request, startedNs) : refused(settled.error);

@@ -175,7 +175,7 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
     status,
     replyOf(schemas, schema, "Not available now"),
   ]);
-  const isStrictImplied = route.isLenient === true && route.query?.entries["strict"] === undefined;
+  const isStrictImplied = route.isLenient === true && route.body !== "bytes";
   return {
     operationId: route.id,
     summary: route.summary,

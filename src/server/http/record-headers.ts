@@ -2,7 +2,6 @@
 
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../base/config/mod.ts";
-import { unitWarnings } from "../../base/lib/time-number.ts";
 import {
   type CopiedRecord,
   HEADER_LIST_RULE,
@@ -115,7 +114,7 @@ export function delayHeaderOf({ delayMs, notBeforeMs }: Delay): HeaderPair | und
 }
 
 /**
- * A warning if retention deletes a delayed record before it is due, or if its time seems to have another unit; otherwise undefined.
+ * A warning if retention deletes a delayed record before it is due; otherwise undefined.
  * @param partition -1: any partition.
  */
 export function delayWarning(
@@ -124,8 +123,6 @@ export function delayWarning(
   partition: number,
   { delayMs, notBeforeMs }: Delay,
 ): string | undefined {
-  const [odd] = unitWarnings("not_before_ms", notBeforeMs);
-  if (odd !== undefined) return odd;
   const topic = broker.topic(name);
   const keptMs = topic === undefined ? Infinity : broker.jobsKeptMs(topic.id, partition);
   if ((delayMs >= 0 ? delayMs : notBeforeMs - Date.now()) < keptMs) return undefined;

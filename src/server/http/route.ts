@@ -67,7 +67,10 @@ export interface RouteDoc {
   readonly headers?: readonly HeaderDoc[];
   /** The schema of the route's JSON request body, or `bytes` if the body is arbitrary bytes. */
   readonly body?: GenericSchema | "bytes";
-  /** Set if unknown members of the JSON body are named in `warnings`, not refused: programs written for 0.1.0 send them. */
+  /**
+   * Set if the route ignores what it does not know, although its method is not GET: a query its members of the body, which
+   * it names in `warnings`, and ingest its senders' own URL parameters.
+   */
   readonly isLenient?: boolean;
   /** Whether a URL parameter counts as the body's field of its name. */
   readonly hasUrlFields?: boolean;
@@ -81,6 +84,10 @@ export interface RouteDoc {
 
 /** Whether only the leader handles requests to a route. */
 export const isWrite = (doc: RouteDoc): boolean => doc.method !== "GET" && doc.isLocal !== true;
+
+/** Whether a route refuses a URL parameter or a body that it does not know. Those of a hook belong to its sender. */
+export const isExacting = ({ method, access, isLenient }: RouteDoc): boolean =>
+  method !== "GET" && access !== "read" && access !== "open" && isLenient !== true;
 
 /** Path parameters, as Elysia decodes them. */
 export type Params = Readonly<Record<string, string>>;

@@ -4,11 +4,10 @@ import type { GenericSchema } from "valibot";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { LARGE_BYTES, SLIGHT_BYTES } from "../serving/mod.ts";
-import { readBody } from "./body/read-body.ts";
+import { declaredLength, readBody } from "./body/read-body.ts";
 import { warningsFor, withWarnings } from "./reply/warnings.ts";
-import type { Call, Outcome } from "./route.ts";
-import { repeatedMembers } from "./schemas/body-text.ts";
-import { checkJson } from "./schemas/check.ts";
+import type { Call, Handler, Outcome } from "./route.ts";
+import { checkJson, NoBody } from "./schemas/check.ts";
 import { checkingBytes, handOverBytes, jsonLimitsOf } from "./schemas/json-limits.ts";
 import type { RouteServices } from "./services.ts";
 
@@ -19,6 +18,19 @@ export async function warned(
 ): Promise<Outcome> {
   const outcome = await handled;
   return outcome.ok ? succeed(await withWarnings(outcome.value, warnings)) : outcome;
+}
+
+/** Runs the handler of a change that takes no body, unless the request has one with a field. */
+export function withoutBody(
+  services: RouteServices,
+  call: Call,
+  handle: Handler,
+): Outcome | Promise<Outcome> {
+  const { request } = call;
+  const length = declaredLength(request.headers.get("content-length"));
+  if (length === 0 || (length < 0 && request.body === null)) return handle(call);
+  const parse = (text: string): unknown => JSON.parse(text || "{}");
+  return withJson(services, call, NoBody, () => handle(call), { parse });
 }
 
 /** Options for reading the JSON body of a request. */
@@ -62,7 +74,7 @@ export async function withJson<Body>(
   if (tooMuch !== undefined) body = fail(tooMuch);
   else if (bytes.length <= LARGE_BYTES && workBytes <= SLIGHT_BYTES) body = check();
   else body = await memoryGate.run(call.doc.id, call.grant.scope, workBytes, check);
-  const warnings = [...(collected.value ?? []), ...(body.ok ? repeatedMembers(bytes) : [])];
+  const warnings = collected.value ?? [];
   const answer = async (): Promise<Outcome> => {
     const refusal = call.gate();
     if (refusal !== undefined) return fail(refusal);

@@ -28,6 +28,8 @@ import {
 import { afterBody } from "./body/read-on.ts";
 import { failed, revealsState } from "./failures.ts";
 import type { Params, Route, RouteDoc } from "./route.ts";
+import { checkJson, NoBody } from "./schemas/check.ts";
+import { type UrlCheck, urlCheckOf } from "./schemas/unknown-parameters.ts";
 import type { WriteServices } from "./services.ts";
 import type { RouteStats } from "./stats.ts";
 import type { Refused } from "./waiters.ts";
@@ -56,6 +58,10 @@ export interface WriteHandler {
   readonly bodyName: string;
   /** Set if the body is a text file, which is decompressed also without `Content-Encoding`. */
   readonly isForFiles?: boolean;
+  /** Set if the handler refuses unknown URL parameters itself, because it reads the usual ones in one pass. */
+  readonly checksUrl?: boolean;
+  /** Set if the handler checks a body that the route's description does not have. */
+  readonly checksBody?: boolean;
   /**
    * Submits a write request to the broker. Returns undefined if the broker accepted the write and will report its outcome.
    * Returns `later` if the handler will itself answer the request, or retry it by calling `again`.
@@ -75,12 +81,16 @@ class Writes {
   readonly #doc: RouteDoc;
   readonly #stats: RouteStats;
   readonly #handler: WriteHandler;
+  readonly #checkUrl: UrlCheck | undefined;
+  readonly #takesBody: boolean;
 
   constructor(services: WriteServices, doc: RouteDoc, handler: WriteHandler) {
     this.#services = services;
     this.#doc = doc;
     this.#stats = services.stats.route(doc.method, doc.path);
     this.#handler = handler;
+    this.#checkUrl = handler.checksUrl === true ? undefined : urlCheckOf(doc);
+    this.#takesBody = doc.body !== undefined || handler.checksBody === true;
   }
 
   /** @param heldSinceNs Set if the request has waited for this node to lead: when it first came. */
@@ -267,7 +277,7 @@ class Writes {
       const again = (bytes?: number): void => this.#take(slot, request, params, grant, body, bytes);
       const call = { request, params, body, grant, again, route: this };
       if (rerouter !== undefined) waiters.keep(slot, call);
-      const refusal = gate ?? this.#handler.take(slot, call);
+      const refusal = gate ?? this.#unknownIn(call) ?? this.#handler.take(slot, call);
       if (refusal === "later") return;
       if (refusal === undefined) waiters.copied(slot);
       else if (revealsState(refusal) && !isSettled)
@@ -276,6 +286,14 @@ class Writes {
     } catch (error) {
       waiters.refuse(slot, failed(this.#services, this.#stats.route, error));
     }
+  }
+
+  /** Refuses a URL parameter or a body that the route does not know. */
+  #unknownIn({ request, body }: WriteCall): Refusal | undefined {
+    const refusal = this.#checkUrl?.(request.url);
+    if (refusal !== undefined || this.#takesBody || body.length === 0) return refusal;
+    const checked = checkJson(NoBody, body);
+    return checked.ok ? undefined : checked.error;
   }
 
   /**

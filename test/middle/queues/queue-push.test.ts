@@ -158,7 +158,7 @@ test("no filter of a steering request is ignored", async () => {
   expect((await queues.get("t", "k")).isPaused).toBe(false);
 });
 
-test("a misspelt filter in the URL is refused, an unrelated parameter is not, and the URL can replace the body", async () => {
+test("a misspelt filter in the URL is refused, a parameter with an underscore is not, and the URL can replace the body", async () => {
   await using it = await setUp(() => new Response());
   const { cluster, queues } = it.ayder;
   await queues.put("t", "k", { order: "key" });
@@ -171,20 +171,17 @@ test("a misspelt filter in the URL is refused, an unrelated parameter is not, an
     paused_keys: [{ key: "bob" }],
   });
   await expect(administer("pause?_=1", "")).rejects.toMatchObject({ code: "invalid_json" });
-  for (const name of ["status", "State", "states", "stat", "state[]", "filter%5Bstate%5D", "dead"])
-    await expect(administer(`discard?${name}=dead`)).rejects.toThrow("the nearest is state");
-  for (const name of ["Key", "keys", "kye", "job_key"])
+  for (const name of ["status", "State", "states", "state[]", "filter%5Bstate%5D", "dead"])
+    await expect(administer(`discard?${name}=dead`)).rejects.toThrow(/is not known; .*state/);
+  for (const name of ["Key", "keys", "kye", "job_key", "partition"])
     for (const body of ["", "{}"])
-      await expect(administer(`pause?${name}=a`, body)).rejects.toThrow("the nearest is key");
-  await expect(administer("pause?partition=0", "{}")).rejects.toThrow(
-    "is not a filter of this route",
-  );
+      await expect(administer(`pause?${name}=a`, body)).rejects.toThrow(/is not known; .*key/);
   for (const name of ["dry%5Frun", "dry.run", "dry_rn"])
-    await expect(administer(`discard?${name}=1`)).rejects.toThrow("dry_run");
+    await expect(administer(`discard?${name}=1`)).rejects.toThrow("is not known");
   for (const [query, body, cause] of [
     ["name=t", "", "name"],
     ["name=t", '{"max_bytes":9999}', "name"],
-    ["_=1", '{"topic_name":"t"}', "topic_name"],
+    ["_=1", '{"topic_name":"t"}', "topic"],
     ["_topic=t", "{}", "its topic"],
   ]) {
     const retention = { path: `/broker/retention?ttl_ms=1&${query}`, method: "POST", body };
@@ -195,10 +192,8 @@ test("a misspelt filter in the URL is refused, an unrelated parameter is not, an
   expect(await administer("discard?state=dead", '{"key":"a","state":"DEAD"}')).toMatchObject({
     discarded: 0,
   });
-  const unrelated = "_=1&t=1&ts=1&v=2&cb=%ff&stage=prod&trace_id=7&tracestate=a&api_key=k&_key=1";
-  expect(
-    await administer(`discard?status=dead&${unrelated}`, '{"key":"a","state":"dead"}'),
-  ).toEqual({
+  const unrelated = "_=1&_cb=%ff&_key=1";
+  expect(await administer(`discard?${unrelated}`, '{"key":"a","state":"dead"}')).toEqual({
     ok: true,
     discarded: 0,
     leased: 0,

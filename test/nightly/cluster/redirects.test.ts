@@ -26,13 +26,13 @@ const WRITES: readonly (readonly [method: "POST" | "DELETE", path: string, body:
   ["POST", `/broker/topics/${TOPIC}/produce-batch`, { records: [{ value: 1 }] }],
   ["POST", "/broker/topics/none/produce?partition=0", "value"],
   ["POST", "/broker/topics", { name: "new", partitions: 1 }],
-  ["POST", "/broker/topics?a=b", { name: "new", partitions: 1 }],
+  ["POST", "/broker/topics?_a=b", { name: "new", partitions: 1 }],
   ["POST", "/broker/commit", { topic: TOPIC, group: "g", partition: 0, offset: 0 }],
-  ["POST", "/broker/commit?a=b", { topic: TOPIC, group: "g", partition: 0, offset: 0 }],
+  ["POST", "/broker/commit?_a=b", { topic: TOPIC, group: "g", partition: 0, offset: 0 }],
   ["POST", "/broker/retention", { topic: TOPIC, ttl_ms: 1000 }],
   ["POST", "/broker/delete-before", { topic: TOPIC, partition: 0, before_offset: 1 }],
   ["DELETE", `/broker/topics/${TOPIC}`, undefined],
-  ["POST", "/ha/membership/remove?a=b", { node_id: "node1" }],
+  ["POST", "/ha/membership/remove?_a=b", { node_id: "node1" }],
 ];
 
 test("a follower redirects every write to the leader with its query, and stores nothing", async () => {
@@ -76,7 +76,7 @@ test("a commit through a follower reaches every node and survives the end of the
   const follower = await cluster.follower();
   for (const value of ["a", "b", "c"]) await sendOn(cluster, follower, producePath(TOPIC), value);
   const group = { topic: TOPIC, group: "g", partition: 0, offset: 1 };
-  expect((await sendOn(cluster, follower, "/broker/commit?x=1", group)).status).toBe(200);
+  expect((await sendOn(cluster, follower, "/broker/commit?_=1", group)).status).toBe(200);
 
   await (await cluster.leader()).kill("SIGKILL");
   await cluster.leader();

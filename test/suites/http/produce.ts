@@ -216,12 +216,13 @@ export function produceTests(client: () => ContractClient): void {
       await client().refused(make(freshName("narrow"), "reader"), "forbidden");
     });
 
-    test("unknown parameters are ignored", async () => {
+    test("an unknown parameter is refused, unless it begins with an underscore", async () => {
       const topic = await client().topic();
 
-      const reply = await client().post(at(topic, "partition=0&color=%ZZ&color=red&&"), "x");
+      const reply = await client().post(at(topic, "partition=0&_=%ZZ&_=red&&"), "x");
 
       expect(reply.status).toBe(200);
+      await client().refused(client().post(at(topic, "color=%ZZ"), "x"), "invalid_parameter");
     });
 
     test("errors name a missing partition and an invalid topic name", async () => {

@@ -256,7 +256,7 @@ export function transactionTests(client: () => ContractClient): void {
       const { messages } = (await client().get(`/broker/consume/${topic}/g/0`)).json;
       expect(messages.map(({ value }: { value: string }) => value)).toEqual([
         '{"a":[1.5,"12345678901234567890123"]}',
-        "null",
+        null,
         "plain",
         "[12345678901234567890,0.1]",
       ]);

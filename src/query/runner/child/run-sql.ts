@@ -96,7 +96,6 @@ function finalStatement(
     indexJoins(database, exact.sql, uses.all, { schema, rowsOf: rowsIn, freeBytes });
   }
   const warnings = [
-    ...(request.warnings ?? []),
     ...compared.warnings,
     ...valueWarnings,
     ...loaded.warnings,

@@ -7,6 +7,7 @@ import { relieveMemory } from "../../../base/lib/collector.ts";
 import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";
 import { nearOf } from "../../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { otherUnitRule } from "../../../base/lib/time-number.ts";
 import { timeInText } from "../../../base/lib/time-text.ts";
 import { BATCH_RECORDS_MAX, type BatchRecord } from "../../../base/model/batch.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -165,7 +166,7 @@ class BatchReader {
         value = this.#once(value, this.#null() ?? this.#base64(name, Infinity));
       else if (name === "key_b64") key = this.#once(key, this.#base64(name, limits.KEY_BYTES_MAX));
       else if (name === "delay_ms") delayMs = this.#integer(name, 0, limits.QUEUE_PAUSE_MS_MAX);
-      else if (name === "not_before_ms") notBeforeMs = this.#time(name);
+      else if (name === "not_before_ms") notBeforeMs = this.#dueTime(name);
       else if (name === "event_time_ms") eventTimeMs = this.#eventTime(name);
       else if (name === "header_list") list = this.#headerList();
       else idempotencyKey = this.#text("idempotency_key", 1, limits.IDEMPOTENCY_KEY_BYTES_MAX);
@@ -265,6 +266,14 @@ class BatchReader {
     if (Number.isInteger(number) && number >= minimum && number <= maximum) return number + 0;
     const rule = `must be a whole number from ${minimum} to ${maximum}`;
     return this.#refuse(name, json.out.subarray(start, json.length), rule) ?? -1;
+  }
+
+  #dueTime(name: Member): number {
+    const isText = this.#json.peek() === QUOTE;
+    const ms = this.#time(name);
+    const rule = isText ? undefined : otherUnitRule(ms);
+    if (rule !== undefined) this.#refusal ??= invalidParameter(name, ms, rule);
+    return ms;
   }
 
   #eventTime(name: Member): number {

@@ -51,9 +51,11 @@ export function sentHeaders(
 /** Encodes the record of a part. @param wideBytesMax A record of up to this size may exceed the limits of a key and of `header_list`. */
 export function recordOf(part: ProducePart, wideBytesMax: number): Result<PlainRecord, Refusal> {
   const { key: text, key_b64: base64, header_list: list, event_time_ms: eventTimeMs = -1 } = part;
-  // `"value":null` is the JSON text, as it was before records could be null.
-  const isNull = part.value_b64 === null;
-  const value = contentOf(part.value, part.value_b64 === null ? "" : part.value_b64);
+  // As in a batch, a null beside the other spelling is absent.
+  const [json, valueBase64] = [part.value ?? undefined, part.value_b64 ?? undefined];
+  const isNull =
+    (json ?? valueBase64) === undefined && (part.value === null || part.value_b64 === null);
+  const value = contentOf(json, isNull ? "" : valueBase64);
   const key = text === undefined ? fromBase64(base64) : encodeText(text);
   if (value === undefined || key === null) return fail(BAD_VALUE);
   if (text !== undefined && base64 !== undefined) return fail(BAD_VALUE);

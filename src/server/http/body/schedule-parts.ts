@@ -2,7 +2,6 @@
 
 import type { InferOutput } from "valibot";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { unitWarnings } from "../../../base/lib/time-number.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { EVENT_TIME_MS_MAX } from "../../../base/model/record.ts";
@@ -113,7 +112,7 @@ export function scheduleChangesOf(
   return succeed(changes);
 }
 
-/** A warning about a timer with an odd time, or a schedule that will not fire. @param outcomes Those of `changes`, once they are decided. */
+/** A warning about a timer or a schedule that will not fire. @param outcomes Those of `changes`, once they are decided. */
 export function timerWarnings(
   changes: readonly ScheduleChange[],
   outcomes: readonly ScheduleOutcome[] = [],
@@ -126,8 +125,6 @@ export function timerWarnings(
       return [`Schedule ${change.name} has ended: nothing more is due by until_ms ${row.untilMs}`];
     if (change.schedule.timing.kind !== "at") continue;
     const [{ atMs }, lastMs] = [change.schedule.timing, row?.lastMs ?? -1];
-    const odd = unitWarnings("at_ms", atMs);
-    if (odd.length > 0) return odd;
     if (atMs < lastMs)
       return [
         `Timer ${change.name} was not set to ${atMs}: it has fired for the later time ${lastMs}`,

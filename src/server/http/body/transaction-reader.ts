@@ -14,16 +14,14 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { TRANSACTION_PARTS_MAX } from "../../../base/model/transaction.ts";
 import { SLIGHT_BYTES, tooLarge } from "../../serving/mod.ts";
 import { bodyAsUtf8, parseBody } from "../schemas/body-text.ts";
-import { checkParsed } from "../schemas/check.ts";
+import { checkParsed, repeatedRefusal } from "../schemas/check.ts";
 import { jsonLimitsOf, shapeRefusal } from "../schemas/json-limits.ts";
 import { TransactionBody } from "../schemas/keys.ts";
+import { RepeatedMember } from "../schemas/unknown-members.ts";
 import { sentHeaders } from "./record-parts.ts";
 
 /** The validated body of a transaction, in which lists and objects in `value` have become their compact text. */
-export type TransactionRead = Result<
-  InferOutput<typeof TransactionBody> & { readonly warnings?: readonly string[] },
-  Refusal
->;
+export type TransactionRead = Result<InferOutput<typeof TransactionBody>, Refusal>;
 
 /** Bytes after which the reader pauses: a few milliseconds of parsing. */
 const STEP_BYTES = 65_536;
@@ -56,17 +54,18 @@ interface Cut extends MeasuredJson {
 export function* readTransaction(
   saved: Uint8Array,
   recordBytesMax: number,
-  warnings?: string[],
   stringBytesMax = recordBytesMax,
 ): Generator<number | undefined, TransactionRead> {
   const utf8 = bodyAsUtf8(saved);
   if (!utf8.ok) return utf8;
   const bytes = utf8.value;
-  const cuts = findValues(bytes);
+  const repeated = new RepeatedMember(bytes);
+  const cuts = findValues(bytes, repeated);
   if (!cuts.ok) return cuts;
   if (bytes.length > STEP_BYTES) yield;
   const body = parseBody(withoutValues(bytes, cuts.value), JSON.parse);
   if (!body.ok) return body;
+  if (repeated.name !== undefined) return fail(repeatedRefusal(repeated.name));
   const tooMany = partsRefusal(body.value);
   if (tooMany !== undefined) return fail(tooMany);
   let stepBytes = 0;
@@ -99,9 +98,8 @@ export function* readTransaction(
     if (chars > VALUES_CHARS_MAX) return fail(tooLarge("Transaction", chars, VALUES_CHARS_MAX));
   }
   if (bytes.length > STEP_BYTES) yield;
-  const checked = checkParsed(TransactionBody, body.value, warnings);
-  const read = checked.ok ? withAllHeaders(checked.value, body.value) : checked;
-  return read.ok && warnings?.length ? succeed({ ...read.value, warnings }) : read;
+  const checked = checkParsed(TransactionBody, body.value);
+  return checked.ok ? withAllHeaders(checked.value, body.value) : checked;
 }
 
 /** Puts back the headers as they were sent. */
@@ -120,11 +118,12 @@ function withAllHeaders(
 }
 
 /** Finds the values of all parts, and checks the limits of the rest of the body. */
-function findValues(bytes: Uint8Array): Result<readonly Cut[], Refusal> {
+function findValues(bytes: Uint8Array, repeated: RepeatedMember): Result<readonly Cut[], Refusal> {
   const cuts: Cut[] = [];
   let depth = 0;
   const rest = measureJson(bytes, 0, BODY_MAX, (level, from, to, start) => {
-    if (level !== PART_DEPTH || !isValueName(bytes, from, to)) return start;
+    if (level !== PART_DEPTH || !isValueName(bytes, from, to))
+      return repeated.visit(level, from, to, start);
     const cut = { ...measureJson(bytes, start, ANY_SIZE), start };
     depth = Math.max(depth, PART_DEPTH + cut.depth);
     cuts.push(cut);

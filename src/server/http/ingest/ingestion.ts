@@ -4,13 +4,7 @@
 import { hash } from "node:crypto";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import {
-  type Ack,
-  DUPLICATE,
-  emptyRequest,
-  isRepeat,
-  SYNCED,
-} from "../../../base/model/produce.ts";
+import { type Ack, emptyRequest, isRepeat, SYNCED } from "../../../base/model/produce.ts";
 import { traitsOf } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { TopicView } from "../../../engine/broker/mod.ts";
@@ -115,7 +109,6 @@ export class Ingestion {
   #refusal: Refusal | undefined;
   /** The outcomes of the parts so far, as if they were one. */
   #stored: Stored | undefined;
-  #differs = false;
 
   constructor(services: HttpServices, writes: PartWrites, ingest: Ingest, rules: Rules) {
     this.#services = services;
@@ -182,7 +175,7 @@ export class Ingestion {
     if (keyField === undefined) {
       // All parts go to one partition, so that the events keep their order.
       const place = { partition: this.#stored?.partition ?? partition, key };
-      const records = { body, ranges, count, headers, traits };
+      const records = { body, ranges, count, headers, traits, refusesReuse: true };
       return broker.produce(waiter, { ...emptyRequest(), ...common, ...place, ...records });
     }
     const records = part.keys.map((own, i) => {
@@ -203,7 +196,6 @@ export class Ingestion {
 
   #add(next: Stored): void {
     const before = this.#stored ?? next;
-    this.#differs ||= next.duplicate === DUPLICATE.differs;
     const newest = isRepeat(next.duplicate) && !isRepeat(before.duplicate) ? before : next;
     const synced = before.synced === SYNCED.no ? SYNCED.no : newest.synced;
     this.#stored = { ...newest, synced, firstOffset: before.firstOffset };
@@ -239,8 +231,6 @@ export class Ingestion {
     const { firstOffset, partition, raftIndex, synced, duplicate } = stored;
     const place =
       keyField === undefined ? `,"partition":${partition},"first_offset":${firstOffset}` : "";
-    // A repeat with other content is reported also if later parts were new.
-    const differs = this.#differs && duplicate !== DUPLICATE.differs ? `,"differs":true` : "";
-    return writeReply(counts + place, raftIndex, synced, duplicate, differs + more + warnings);
+    return writeReply(counts + place, raftIndex, synced, duplicate, more + warnings);
   }
 }

@@ -2,7 +2,6 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { type Json, writeExactJson } from "../../../base/lib/json.ts";
-import { unitWarnings } from "../../../base/lib/time-number.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { ReplyForm, StreamDetails } from "../../../query/runner/mod.ts";
@@ -29,8 +28,7 @@ export function streamRequest(
   opened: readonly OpenSource[],
 ): ProcessRequest {
   const decode = requests.map((request) => request.decode ?? null);
-  const odd = requests.flatMap((request) => unitWarnings("since_ms", request.since_ms));
-  const details = { spec, decode, warnings: warnings.concat(odd) } as StreamDetails;
+  const details = { spec, decode, warnings } as StreamDetails;
   return {
     request: { kind, isLines: form === "lines", sources: opened.map(({ source }) => source) },
     details: writeExactJson(details as unknown as Json),

@@ -7,7 +7,7 @@ import { checkQuery } from "../schemas/check.ts";
 import { flag } from "../schemas/parameters.ts";
 import { isStreamed } from "./streamed-reply.ts";
 
-/** The URL parameter of routes that accept unknown members in their JSON body. */
+/** The URL parameter of queries and joins, which accept unknown members in their JSON body. */
 export const StrictQuery = v.object({
   strict: flag("`1` refuses unknown members of the body, instead of naming them in `warnings`."),
 });

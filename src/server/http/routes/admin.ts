@@ -49,7 +49,6 @@ const COLLECT: RouteDoc = {
   access: "full",
   isForWholeNode: true,
   body: CollectBody,
-  isLenient: true,
   reply: CollectReply,
 };
 

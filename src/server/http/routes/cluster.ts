@@ -39,7 +39,6 @@ const change = (
   tag: "cluster",
   access: "full",
   isForWholeNode: true,
-  isLenient: true,
   ...rest,
 });
 

@@ -25,7 +25,6 @@ const DOC: RouteDoc = {
   tag: "groups",
   access: "consume",
   body: AnyCommitBody,
-  isLenient: true,
   reply: CommitReply,
 };
 

@@ -3,7 +3,6 @@
 import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
-import { unitWarnings } from "../../../base/lib/time-number.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
@@ -15,7 +14,6 @@ import { checkWithGroup } from "../group-names.ts";
 import { guarded } from "../guarded.ts";
 import { replyWithPage } from "../reply/record-page.ts";
 import { textReply } from "../reply/replies.ts";
-import { warningsMember } from "../reply/warnings.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { ConsumeReply, ConsumeTopicReply } from "../schemas/replies.ts";
@@ -135,11 +133,11 @@ function memberRefusal(
   return groupRefusal(grant, path) ?? broker.leaderGate();
 }
 
-/** The last members of a consume reply: a member's share, and warnings. */
+/** The last members of a consume reply: a member's share. */
 function endOf(query: Query, { generation, partitions }: MemberAssignment = NO_SHARE): string {
-  const share =
-    query.member === undefined ? "" : `,"generation":${generation},"partitions":[${partitions}]`;
-  return share + warningsMember(unitWarnings("since_ms", query.since_ms));
+  return query.member === undefined
+    ? ""
+    : `,"generation":${generation},"partitions":[${partitions}]`;
 }
 
 const NO_SHARE: MemberAssignment = { generation: 0, partitions: [] };

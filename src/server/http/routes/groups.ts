@@ -3,7 +3,6 @@
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
-import { unitWarnings } from "../../../base/lib/time-number.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { findTopic, partitionsOf, readGate } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
@@ -218,8 +217,6 @@ async function reset(
   };
   const moved = await services.deadlines.bound(topic.value.broker.resetGroup(request));
   if (!moved.ok) return moved;
-  const warnings =
-    typeof to === "object" && "time_ms" in to ? unitWarnings("to.time_ms", to.time_ms) : [];
   return succeed(
     jsonReply({
       ok: true,
@@ -229,7 +226,6 @@ async function reset(
         committed_offset: place.committedOffset ?? null,
         previous_offset: place.previousOffset ?? null,
       })),
-      ...(warnings.length > 0 && { warnings }),
     }),
   );
 }

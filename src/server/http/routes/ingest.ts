@@ -26,6 +26,7 @@ import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { IngestQuery, IngestReply } from "../schemas/ingest.ts";
 import { TopicPath } from "../schemas/requests.ts";
+import { isDryRunUrl } from "../schemas/url-fields.ts";
 import type { HttpServices } from "../services.ts";
 import { ackOf, timeoutOf } from "../waiters.ts";
 
@@ -39,6 +40,7 @@ const POST: RouteDoc = {
   tag: "records",
   access: "produce",
   isAlwaysForwarded: true,
+  isLenient: true,
   params: TopicPath,
   query: IngestQuery,
   headers: [IDEMPOTENCY_HEADER],
@@ -97,6 +99,8 @@ async function receive(
   const [, stray, strayValue] = NOT_OFFERED.exec(request.url) ?? [];
   if (stray !== undefined)
     return fail(invalidParameter(stray, strayValue, "is not offered by ingest"));
+  if (isDryRunUrl(request.url))
+    return fail(invalidParameter("dry_run", "set", "is not offered by ingest"));
   const query = checkQuery(IngestQuery, request.url);
   if (!query.ok) return query;
   const form = formOf(request.headers);

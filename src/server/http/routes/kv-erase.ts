@@ -41,7 +41,7 @@ const WHICH = refuse(
 type Asked = Extract<ReturnType<typeof checkQuery<typeof DeleteKeysQuery>>, { ok: true }>["value"];
 
 class Eraser implements WriteHandler {
-  readonly bodyBytesMax = 0;
+  readonly bodyBytesMax = 1024;
   readonly bodyName = "Request body";
   readonly #services: HttpServices;
 

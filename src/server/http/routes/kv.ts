@@ -8,7 +8,7 @@ import type { KvWrite } from "../../../base/model/kv.ts";
 import type { KeyEntry } from "../../../engine/broker/mod.ts";
 import { LARGE_BYTES } from "../../serving/mod.ts";
 import { asStep, guarded } from "../guarded.ts";
-import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { keyAddressOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import {
@@ -172,9 +172,6 @@ class KeyWriter implements WriteHandler {
     const { broker, config, waiters } = this.#services;
     const asked = this.#asked(request, params, this.#isPut ? body : undefined);
     if (!asked.ok) return asked.error;
-    const warnings = urlWarnings(request.url, this.#isPut ? PutKeyQuery : DeleteKeyQuery, true);
-    if (!warnings.ok) return warnings.error;
-    waiters.warn(slot, warnings.value);
     const { write, by, hasTiming, timeoutMs } = asked.value;
     waiters.extend(slot, timeoutOf(timeoutMs, config));
     if (by === undefined) {

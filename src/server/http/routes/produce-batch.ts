@@ -3,7 +3,6 @@
 import { type Result, succeed } from "../../../base/lib/result.ts";
 import type { BatchResult } from "../../../base/model/batch.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { DUPLICATE, isRepeat } from "../../../base/model/produce.ts";
 import {
   type TopicTraffic,
@@ -40,10 +39,6 @@ const DOC: RouteDoc = {
   reply: BatchReply,
 };
 
-/** Matches the parameters of `produce` that a batch has per record, or not at all. Ignoring them would misplace records. */
-const PER_RECORD =
-  /[?&](partition|key|headers|delay_ms|not_before_ms|event_time_ms|tombstone|expected_offset)=([^&]+)/;
-
 /** The route to produce a batch of records. */
 export const batchRoutes = (services: HttpServices): readonly Route[] => [
   writeRoute(services, DOC, new BatchHandler(services)),
@@ -68,9 +63,6 @@ class BatchHandler implements WriteHandler {
     const { admission, broker, config, traffic, waiters } = this.#services;
     const { topic: name = "" } = params;
     const query = this.#query;
-    const [, stray, strayValue] = PER_RECORD.exec(request.url) ?? [];
-    if (stray !== undefined)
-      return invalidParameter(stray, strayValue, "is not offered in the URL of a batch");
     const invalid = readProduceQuery(request.url, query);
     if (invalid !== undefined) return invalid;
     const key = query.idempotencyKey

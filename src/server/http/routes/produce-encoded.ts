@@ -16,7 +16,7 @@ import {
 } from "../../../base/model/record.ts";
 import { noSuchPartition } from "../../../engine/topics/mod.ts";
 import { tooLarge, valueBytesMaxOf, writableTopic } from "../../serving/mod.ts";
-import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { singleReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
@@ -68,8 +68,6 @@ function take(
 ): Refusal | undefined {
   const query = checkQuery(ProduceEncodedQuery, request.url);
   if (!query.ok) return query.error;
-  const misspelt = urlWarnings(request.url, ProduceEncodedQuery, true);
-  if (!misspelt.ok) return misspelt.error;
   const { topic: name = "" } = params;
   const topic = writableTopic(broker, name);
   const named = heededKeyOf(request.headers, config, topic);
@@ -87,12 +85,12 @@ function take(
   if (partition >= topic.partitions) return noSuchPartition(topic, partition);
   const bytesMax = valueBytesMaxOf(config, topic);
   if (record.value.length > bytesMax) return tooLarge("Value", record.value.length, bytesMax);
-  waiters.warn(slot, misspelt.value);
   waiters.mark(slot, singleReply, timing);
   waiters.extend(slot, timeoutOf(timeoutMs, config));
   return broker.produce(waiters.taken(slot, traffic.of(topic.id)), {
     ...requestFor(topic.id, partition, record),
     idempotencyKey: query.value.idempotency_key ?? named.value,
+    refusesReuse: query.value.idempotency_key === undefined,
     expectedOffset: query.value.expected_offset ?? -1,
     ack: ackOf(ack, timeoutMs),
   });

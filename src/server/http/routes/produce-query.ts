@@ -4,10 +4,10 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Ack } from "../../../base/model/produce.ts";
 import { type RecordTraits, traitsOf } from "../../../base/model/record.ts";
-import { urlWarnings } from "../guards.ts";
 import { HEADERS_RULE, type HeaderPair, parseHeaders } from "../record-headers.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { ProduceLinesQuerySchema, ProduceQuerySchema } from "../schemas/requests.ts";
+import { urlCheckOf } from "../schemas/unknown-parameters.ts";
 
 /** The query parameters of a produce request. */
 export class ProduceQuery {
@@ -69,15 +69,17 @@ export function readProduceQuery(
   return readBySchema(url, query, isBatch);
 }
 
+const checkSingleUrl = urlCheckOf({ query: ProduceQuerySchema });
+const checkLinesUrl = urlCheckOf({ query: ProduceLinesQuerySchema });
+
 function readBySchema(url: string, query: ProduceQuery, isBatch: boolean): Refusal | undefined {
   query.reset();
+  const unknown = isBatch ? checkLinesUrl(url) : checkSingleUrl(url);
+  if (unknown !== undefined) return unknown;
   const checked = isBatch
     ? checkQuery(ProduceLinesQuerySchema, url)
     : checkQuery(ProduceQuerySchema, url);
   if (!checked.ok) return checked.error;
-  const warnings = urlWarnings(url, isBatch ? ProduceLinesQuerySchema : ProduceQuerySchema, true);
-  if (!warnings.ok) return warnings.error;
-  query.warn(warnings.value);
   const said = checked.value;
   query.partition = said.partition ?? -1;
   query.key = said.key;

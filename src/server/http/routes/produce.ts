@@ -91,6 +91,7 @@ class ProduceHandler implements WriteHandler {
   readonly bodyBytesMax: number;
   readonly bodyName: string;
   readonly isForFiles: boolean;
+  readonly checksUrl = true;
   readonly #services: WriteServices;
   readonly #isBatch: boolean;
   // All produce requests share these query and request objects, which are filled and used without yielding to the event loop.
@@ -119,7 +120,9 @@ class ProduceHandler implements WriteHandler {
     const invalid = readProduceQuery(request.url, query, this.#isBatch);
     if (invalid !== undefined) return invalid;
     const topic = broker.topic(topicName);
-    if (hasOthers && query.idempotencyKey === undefined && request.headers.has("idempotency-key")) {
+    const hasKeyHeader =
+      hasOthers && query.idempotencyKey === undefined && request.headers.has("idempotency-key");
+    if (hasKeyHeader) {
       const key = heededKeyOf(request.headers, config, topic);
       if (!key.ok) return key.error;
       query.idempotencyKey = key.value;
@@ -142,6 +145,7 @@ class ProduceHandler implements WriteHandler {
     produce.partition = query.partition;
     produce.key = query.key;
     produce.idempotencyKey = query.idempotencyKey;
+    produce.refusesReuse = hasKeyHeader;
     produce.expectedOffset = query.expectedOffset;
     produce.ack = ackOf(query.ack, query.timeoutMs);
     const delay = query.delayMs < 0 && query.notBeforeMs < 0 ? undefined : delayHeaderOf(query);

@@ -29,7 +29,6 @@ const DELETE_BEFORE: RouteDoc = {
   access: "full",
   body: DeleteBeforeBody,
   hasUrlFields: true,
-  isLenient: true,
   reply: DeleteBeforeReply,
 };
 
@@ -44,7 +43,6 @@ const RETENTION: RouteDoc = {
   access: "full",
   body: RetentionBody,
   hasUrlFields: true,
-  isLenient: true,
   reply: RetentionReply,
 };
 

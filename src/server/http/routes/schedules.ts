@@ -19,7 +19,7 @@ import { type Grant, tooLarge, topicRefusal, valueBytesMaxOf } from "../../servi
 import { sentHeaders } from "../body/record-parts.ts";
 import { clockWarnings, scheduleOf, timerWarnings } from "../body/schedule-parts.ts";
 import { asStep, guarded } from "../guarded.ts";
-import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
+import { IDEMPOTENCY_HEADER, idempotencyHeaderOf } from "../guards.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { JSON_HEADERS, type ReplyMaker } from "../reply/replies.ts";
@@ -31,7 +31,6 @@ import {
   AllSchedulesQuery,
   AllSchedulesReply,
   DeleteScheduleReply,
-  PauseScheduleBody,
   ResumeScheduleBody,
   RunScheduleReply,
   SchedulePath,
@@ -140,19 +139,19 @@ export const scheduleRoutes = (services: HttpServices): readonly Route[] => [
 export class ScheduleWriter implements WriteHandler {
   readonly bodyBytesMax: number;
   readonly bodyName = "Request body";
+  readonly checksBody: boolean;
   readonly #services: HttpServices;
   readonly #op: ScheduleChange["op"];
 
   constructor(services: HttpServices, op: ScheduleChange["op"]) {
     this.#services = services;
     this.#op = op;
+    this.checksBody = op === "resume";
     this.bodyBytesMax = Math.min(jsonLimitsOf(ScheduleBody).bytes, services.config.bodyBytesMax);
   }
 
   take(slot: number, { request, params, body, grant }: WriteCall): Refusal | undefined {
     const { broker, config, waiters } = this.#services;
-    const misspelt = urlWarnings(request.url, undefined, true);
-    if (!misspelt.ok) return misspelt.error;
     const made = this.#changeOf(params, body, grant, request.url);
     if (!made.ok) return made.error;
     const change = made.value;
@@ -172,7 +171,6 @@ export class ScheduleWriter implements WriteHandler {
     const transaction = { ...EMPTY_TRANSACTION, idempotencyKey, schedules: [change] };
     return broker.transact(waiters.taken(slot, undefined), transaction, (outcome) => {
       waiters.warn(slot, [
-        ...misspelt.value,
         ...timerWarnings([change], outcome.scheduled),
         ...clockWarnings([change], broker.clockAheadMs()),
       ]);
@@ -201,14 +199,9 @@ export class ScheduleWriter implements WriteHandler {
     if (!path.ok) return path;
     const place = { ...path.value, part: 0, guest: grant.guest };
     // Ignoring the field in the URL would fire what was to be skipped.
-    if (op === "resume" && (bytes.length > 0 || /[?&]skip[-_]?missed\b/i.test(url))) {
+    if (op === "resume" && (bytes.length > 0 || /[?&]skip_missed\b/.test(url))) {
       const how = checkJson(ResumeScheduleBody, bytes, undefined, undefined, url);
       return how.ok ? succeed({ op, ...place, skipsMissed: how.value.skip_missed }) : how;
-    }
-    if (op === "pause") {
-      const empty = bytes.length > 0 ? checkJson(PauseScheduleBody, bytes) : succeed({});
-      if (!empty.ok) return empty;
-      return succeed({ op, ...place });
     }
     if (op !== "set") return succeed({ op, ...place });
     const headers = sentHeaders(sent, "headers");

@@ -3,7 +3,6 @@
 import { limits } from "../../../base/config/mod.ts";
 import { parseJson } from "../../../base/lib/json.ts";
 import { succeed } from "../../../base/lib/result.ts";
-import { unitWarnings } from "../../../base/lib/time-number.ts";
 import { guarded } from "../guarded.ts";
 import { answerByProcess, formOf } from "../query/process-reply.ts";
 import { findTables, type Table } from "../query/query-tables.ts";
@@ -70,7 +69,6 @@ function runSql(
     sql: query.sql,
     params: (query.params ?? []) as (string | number | null)[],
     form,
-    warnings: unitWarnings("since_ms", query.since_ms),
     keepsFormulas,
     hasBareLineFeeds: services.config.compat === "0.2",
     tableBytesMax: Math.floor(services.config.queryBytesMax * TABLE_MEMORY_SHARE),

@@ -51,7 +51,6 @@ const CREATE: RouteDoc = {
   access: "full",
   query: CreateTopicQuery,
   body: CreateTopicBody,
-  isLenient: true,
   reply: CreateTopicReply,
 };
 

@@ -25,12 +25,11 @@ import {
 import { BAD_VALUE, contentOf, delayOf, failedPart, recordOf } from "../body/record-parts.ts";
 import { clockWarnings, scheduleChangesOf, timerWarnings } from "../body/schedule-parts.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
-import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { isKey } from "../key-path.ts";
 import { delayWarning, HEADERS_RULE } from "../record-headers.ts";
 import { noteRecords } from "../refused-writes.ts";
 import { type ReplyMaker, transactionReply } from "../reply/replies.ts";
-import { warningsFor } from "../reply/warnings.ts";
 import type { Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { TransactionBody, TransactionQuery } from "../schemas/keys.ts";
@@ -53,7 +52,6 @@ const DOC: RouteDoc = {
   query: TransactionQuery,
   headers: [IDEMPOTENCY_HEADER],
   body: TransactionBody,
-  isLenient: true,
   reply: TransactionReply,
 };
 
@@ -79,8 +77,6 @@ class Transactor implements WriteHandler {
     const { broker, config, waiters, memoryGate } = this.#services;
     const query = checkQuery(TransactionQuery, request.url);
     if (!query.ok) return query.error;
-    const misspelt = urlWarnings(request.url, TransactionQuery, true);
-    if (!misspelt.ok) return misspelt.error;
     const named = heededKeyOf(request.headers, config);
     if (!named.ok) return named.error;
     const read = this.#read(request, body);
@@ -109,11 +105,7 @@ class Transactor implements WriteHandler {
       this.#tooLarge(transaction) ??
       (query.value.wide_headers === true ? undefined : wideHeaders(read.value));
     if (refusal !== undefined) return refusal;
-    const warnings = [
-      ...misspelt.value,
-      ...(read.value.warnings ?? []),
-      ...warningsOf(broker, read.value.produce ?? []),
-    ];
+    const warnings = warningsOf(broker, read.value.produce ?? []);
     let outcome: TransactionOutcome = { raftIndex: 0, produced: [], cas: [] };
     const maker: ReplyMaker = (_first, _count, _partition, _index, synced, duplicate, timed) => {
       if (duplicate !== DUPLICATE.yes) {
@@ -141,10 +133,8 @@ class Transactor implements WriteHandler {
   #read(request: Request, body: Uint8Array): TransactionRead | number | undefined {
     const begun = this.#large.get(request);
     if (begun !== undefined && "ok" in begun) return begun;
-    const warnings = warningsFor(request);
-    if (!warnings.ok) return warnings;
     const { recordBytesMax, messageBytesMax } = this.#services.config;
-    const reader = begun ?? readTransaction(body, recordBytesMax, warnings.value, messageBytesMax);
+    const reader = begun ?? readTransaction(body, recordBytesMax, messageBytesMax);
     const { value: read, done } = reader.next();
     if (begun !== undefined || !done) this.#large.set(request, done ? read : reader);
     return read;

@@ -7,7 +7,7 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { cutText, invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { bodyAsUtf8, parseBody } from "./body-text.ts";
 import { jsonLimitsOf, shapeRefusal } from "./json-limits.ts";
-import { strayMembers } from "./unknown-members.ts";
+import { RepeatedMember, strayMembers } from "./unknown-members.ts";
 import { withUrlFields } from "./url-fields.ts";
 
 /** Maximum number of missing fields that an error names. */
@@ -135,12 +135,21 @@ export function checkJson<Out>(
   if (!utf8.ok) return utf8;
   const bytes = utf8.value;
   const max = jsonLimitsOf(schema);
-  const refusal = shapeRefusal("Request body", measureJson(bytes, 0, max), max);
+  const repeated = new RepeatedMember(bytes);
+  const refusal = shapeRefusal("Request body", measureJson(bytes, 0, max, repeated.visit), max);
   if (refusal !== undefined) return fail(refusal);
   const parsed = parseBody(bytes, parse);
+  if (parsed.ok && repeated.name !== undefined) return fail(repeatedRefusal(repeated.name));
   const value = url === undefined ? parsed : withUrlFields(schema, parsed, bytes.length === 0, url);
   return value.ok ? checkParsed(schema, value.value, warnings) : value;
 }
+
+/** The refusal of a body that has a member twice. */
+export const repeatedRefusal = (name: string): Refusal =>
+  refuse("invalid_parameter", `Parameter ${name} is repeated`, { parameter: name });
+
+/** The schema for a route that takes no body. Many clients send an empty object with every POST. */
+export const NoBody = v.object({});
 
 /**
  * Validates a parsed request body against a schema.

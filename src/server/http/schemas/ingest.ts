@@ -26,7 +26,7 @@ export const IngestQuery = v.object({
   idempotency_key: bytes(
     1,
     limits.IDEMPOTENCY_KEY_BYTES_MAX,
-    "Makes retries safe: a request with the same idempotency key and body stores only what the first has not. URL-encoded, up to 256 bytes.",
+    "Makes retries safe: a request with the same idempotency key and body stores only what the first has not, and other events get 422. URL-encoded, up to 256 bytes.",
   ),
 });
 
@@ -39,13 +39,6 @@ export const IngestReply = v.strictObject({
   skipped: v.pipe(entries.count, v.description("The events that were left out; see `warnings`.")),
   ...v.partial(v.pick(ProduceBatchReply, ["partition", "first_offset", "sealed", "synced"]))
     .entries,
-  ...v.pick(ProduceBatchReply, [
-    "batch_id",
-    "durable",
-    "mode",
-    "duplicate",
-    "differs",
-    "created",
-    "warnings",
-  ]).entries,
+  ...v.pick(ProduceBatchReply, ["batch_id", "durable", "mode", "duplicate", "created", "warnings"])
+    .entries,
 });

@@ -216,7 +216,14 @@ export const recordMembers = {
       ),
     ),
   ),
-  ...value,
+  value: v.optional(
+    v.pipe(
+      v.unknown(),
+      v.description(
+        "The value: a text as it is, `null` for a tombstone, or any other JSON, stored as compact text.",
+      ),
+    ),
+  ),
   value_b64: v.optional(v.nullable(base64InBody("The value as base64; `null`: a tombstone."))),
 };
 
@@ -251,7 +258,7 @@ export const ScheduleBody = v.object({
       ),
     ),
   ),
-  ...{ partition, key, key_b64, headers, header_list, value: value.value, value_b64 },
+  ...{ partition, key, key_b64, headers, header_list, value: recordMembers.value, value_b64 },
 });
 
 const scheduleName = {

@@ -71,7 +71,10 @@ export function decodeText(raw: string): string | undefined {
 export const decodePathText = (raw: string): string =>
   decodeText(raw.replaceAll("+", "%2B")) ?? "\ufffd";
 
-const decoded = (message: string) =>
+/** A rule as error messages state it, or a function that chooses it for the refused input. */
+type Rule = v.ErrorMessage<v.RawTransformIssue<string>>;
+
+const decoded = (message: Rule) =>
   v.pipe(
     v.string(),
     v.rawTransform<string, string>(({ dataset, addIssue, NEVER }) => {
@@ -168,7 +171,7 @@ export const offsetInPath = (): v.GenericSchema<string, number> =>
 /** A URL parameter with a custom parser; `parse` returns undefined for invalid text. */
 export const parsed = <Out>(
   parse: (text: string) => Out | undefined,
-  rule: string,
+  rule: Rule,
   description: string,
   example: string | ParameterSpec,
 ): Parameter<Out | undefined> => {

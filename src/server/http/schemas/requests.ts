@@ -116,6 +116,7 @@ export const ProduceQuerySchema = v.object({
     "Milliseconds to wait until the write is committed. After that the reply is `timeout`, and the write may still be committed later. 0: reply as soon as the leader has synced the write, like `ack=leader`.",
   ),
   timing: flag("`1` adds timing information to the reply, in microseconds."),
+  durable: flag("Has no effect: the topic's `mode` decides whether a record is durable."),
   expected_offset: integer(0, SAFE_MAX, "Append only if the record would get this offset."),
   delay_ms: integer(
     0,
@@ -148,6 +149,7 @@ export const ProduceEncodedQuery = v.pick(ProduceQuerySchema, [
   "ack",
   "timeout_ms",
   "timing",
+  "durable",
 ]);
 
 /** URL parameters of a produce request with one record per line. */
@@ -309,9 +311,7 @@ export const TopicSettingsBody = v.object({ settings: TopicSettings });
 
 /** URL parameters of a request that creates a topic. */
 export const CreateTopicQuery = v.object({
-  strict: flag(
-    "`1` refuses the request when the topic exists with other settings, or the body has an unknown member.",
-  ),
+  strict: flag("`1` refuses the request when the topic exists with other settings."),
   existing: flag("`1` only adds partitions: a missing topic is not created."),
 });
 

@@ -39,9 +39,6 @@ export const AllSchedulesQuery = v.object({
   after: pageMark("The `next_after` of the previous page."),
 });
 
-/** A pause has no settings. One that was ignored, like an end, would mislead. */
-export const PauseScheduleBody = v.object({});
-
 /** URL parameters of a resume. */
 export const ResumeScheduleQuery = v.object({
   skip_missed: word(["true", "false"], "Fire none of the due times that have passed."),

@@ -1,6 +1,8 @@
-// The schemas of times in URL parameters and JSON bodies.
+// The schemas of times in URL parameters and JSON bodies. They refuse a number that looks like seconds, except as an event time:
+// stored records can have any, and clients and commands copy them.
 
 import * as v from "valibot";
+import { otherUnitRule } from "../../../base/lib/time-number.ts";
 import {
   PAST_TIME_RULE,
   type PastTime,
@@ -46,10 +48,13 @@ export const pastTimeInBody = (description: string) =>
   v.pipe(textInBody(pastTimeIn, PAST_TIME_RULE), v.description(description));
 
 /** A URL parameter with milliseconds since 1970, which may also be written as a time. */
-export const timeInQuery = (description: string): Parameter<number | undefined> =>
-  parsed(msInQuery, TIME_RULE, description, {
+export function timeInQuery(description: string): Parameter<number | undefined> {
+  const parse = (text: string): number | undefined =>
+    otherUnitRule(Number(text)) === undefined ? msInQuery(text) : undefined;
+  return parsed(parse, ({ input }) => otherUnitRule(Number(input)) ?? TIME_RULE, description, {
     schema: { type: "integer", minimum: 0, maximum: SAFE_MAX },
   });
+}
 
 function eventMsInQuery(text: string): number | undefined {
   if (!/^-0*[1-9]\d*$/.test(text)) return msInQuery(text);
@@ -62,9 +67,14 @@ export const eventTimeInQuery = (description: string): Parameter<number | undefi
     schema: { type: "integer", minimum: -EVENT_TIME_MS_MAX, maximum: SAFE_MAX },
   });
 
+const inMilliseconds = v.check(
+  (ms: number) => otherUnitRule(ms) === undefined,
+  ({ input }) => otherUnitRule(input) ?? TIME_RULE,
+);
+
 /** Schema of milliseconds since 1970 in a JSON body, which may also be written as a time. */
 export const timeInBody = (description: string) =>
-  orText(integerInBody(0, SAFE_MAX, description), TIME_RULE);
+  orText(v.pipe(integerInBody(0, SAFE_MAX, description), inMilliseconds), TIME_RULE);
 
 /** Like `timeInBody`, for an event time: its number is negative before 1970. */
 export function eventTimeInBody(description: string) {

@@ -2,6 +2,8 @@
 // same as no filter at all. Valibot also accepts an array in place of an object.
 
 import type { GenericSchema } from "valibot";
+import { decodeText } from "../../../base/lib/bytes.ts";
+import type { MemberVisitor } from "../../../base/lib/json-shape.ts";
 import { nearOf } from "../../../base/lib/nearest.ts";
 
 /** Unknown member names are cut to this length: finding a similar name to suggest takes time per character. */
@@ -14,7 +16,7 @@ export interface StrayMember {
   /** The rule that the JSON body violates, for the error message. The text continues a sentence that begins with "it". */
   readonly rule: string;
   readonly value: unknown;
-  /** Whether ignoring it would change what the client meant: it resembles a member that the body lacks, asks for a dry run, or has the wrong type. */
+  /** Whether ignoring it would change what a query means: it resembles a member that the body lacks, or has the wrong type. */
   readonly isMistake: boolean;
 }
 
@@ -35,6 +37,37 @@ export function strayMembers(
   input: unknown,
 ): Generator<StrayMember> {
   return find(schema as unknown as Schema, input, []);
+}
+
+/** The rule that an unknown name violates. It has the nearest known name, or all if none is near. */
+export function unknownRule(
+  name: string,
+  known: readonly string[],
+  near = nearOf(name, known),
+): string {
+  if (near !== undefined) return `is not known; the nearest is ${near}`;
+  return `is not known; the route takes ${known.length === 0 ? "none" : known.join(", ")} there`;
+}
+
+/** Finds a member that a body has twice at its top, while `measureJson` reads the body. `JSON.parse` keeps only the last. */
+export class RepeatedMember {
+  name: string | undefined;
+  readonly #bytes: Uint8Array;
+  readonly #seen = new Set<string>();
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  readonly visit: MemberVisitor = (depth, start, end, after) => {
+    if (depth !== 1) return after;
+    const name = decodeText(
+      this.#bytes.subarray(start + 1, Math.min(end - 1, start + NAME_CHARS_MAX)),
+    );
+    if (this.#seen.has(name)) this.name ??= name;
+    this.#seen.add(name);
+    return after;
+  };
 }
 
 function* find(outer: Schema, input: unknown, path: readonly string[]): Generator<StrayMember> {
@@ -83,14 +116,11 @@ function* findInObject(
         name,
         known.filter((one) => !Object.hasOwn(input, one)),
       );
-      const isDryRun = /^dry[-_]?run$/i.test(name) && value !== false;
-      const near = lacking ?? nearOf(name, known);
-      const rule = near === undefined ? "is not known" : `is not known; the nearest is ${near}`;
       yield {
         name: [...path, name].join("."),
-        rule,
+        rule: unknownRule(name, known, lacking),
         value,
-        isMistake: lacking !== undefined || isDryRun,
+        isMistake: lacking !== undefined,
       };
     } else if (typeof value === "object" && value !== null) {
       yield* find(entry, value, [...path, key]);

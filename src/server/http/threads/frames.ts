@@ -93,7 +93,10 @@ export function writeProduce(out: QueueWriter, waiter: number, request: ProduceR
   numbers[at + 1] = request.topicId;
   numbers[at + 2] = request.partition;
   numbers[at + 3] = request.expectedOffset;
-  numbers[at + 4] = 2 * ACKS.indexOf(request.ack) + (request.mayCreate === true ? 1 : 0);
+  numbers[at + 4] =
+    4 * ACKS.indexOf(request.ack) +
+    (request.refusesReuse === true ? 2 : 0) +
+    (request.mayCreate === true ? 1 : 0);
   numbers[at + 5] = count;
   numbers[at + 6] = rangesBytes;
   numbers[at + 7] = lengthOf(key);
@@ -128,7 +131,8 @@ export function readProduce(
   request.topicId = numbers[at + 1] as number;
   request.partition = numbers[at + 2] as number;
   request.expectedOffset = numbers[at + 3] as number;
-  request.ack = ACKS[(numbers[at + 4] as number) >> 1] as Ack;
+  request.ack = ACKS[(numbers[at + 4] as number) >> 2] as Ack;
+  request.refusesReuse = ((numbers[at + 4] as number) & 2) === 2;
   request.mayCreate = ((numbers[at + 4] as number) & 1) === 1;
   request.count = numbers[at + 5] as number;
   const rangesBytes = numbers[at + 6] as number;

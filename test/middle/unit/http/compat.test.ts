@@ -60,7 +60,7 @@ describe.each(["0", "2"])("with %s HTTP threads", (RF_HTTP_THREADS) => {
     await using node = await start({ RF_HTTP_THREADS });
 
     for (const body of ["a", "a", "b\nc"])
-      await node.client.post("/broker/topics/t/produce-ndjson", body, KEYED);
+      await node.client.post("/broker/topics/t/produce-ndjson?idempotency_key=k", body);
 
     expect(await node.count()).toBe(1);
     expect(await node.text("/metrics")).toContain("\nayder_differing_duplicates_total 2\n");

@@ -43,17 +43,7 @@ test("Idempotency-Key is the idempotency key of a transaction", async () => {
   expect(again.json.duplicate).toBeTrue();
 });
 
-test("a transaction warns of an idempotency key in its URL", async () => {
-  const body = { produce: [{ topic: "t", value: "x" }] };
-
-  const { json } = await client.post("/broker/txn?idempotency_key=five", body);
-
-  expect(json.warnings).toEqual([
-    "Parameter idempotency_key was ignored: this route takes none in its URL",
-  ]);
-});
-
-test.each(["dry_run=1", "dry_run", "dry_run=", "dry_run=&x=1", "dryRun=true", "x=1&DRY-RUN=yes"])(
+test.each(["dry_run=1", "dry_run", "dry_run=", "dry_run=&_=1", "_=1&dry_run=yes"])(
   "a reset with %s changes nothing",
   async (query) => {
     const { json } = await client.post(`/broker/groups/t/g/reset?${query}`, { to: "latest" });
@@ -68,6 +58,7 @@ test.each([
   ["DELETE", "/broker/topics/t?dry_run=1", undefined],
   ["DELETE", "/kv/n/k?dry_run=1", undefined],
   ["POST", "/broker/topics/t/produce?dry_run=1", "x"],
+  ["POST", "/broker/topics/t/ingest?dry_run=1", "x"],
   ["POST", "/broker/txn?dry_run=1", '{"produce":[{"topic":"t","value":"x"}]}'],
   ["POST", "/broker/delete-before", '{"topic":"t","partition":0,"before_offset":1,"dry_run":true}'],
   ["DELETE", "/kv/n/k?dry_run=", undefined],
@@ -87,37 +78,18 @@ test.each([
   expect((await client.get("/broker/consume/t/r/0")).json.messages[0].value).toBe("first");
 });
 
-test("a near miss in the URL is named, and any other unknown parameter is not", async () => {
-  const posted = async (path: string, body: string | object) =>
-    (await client.post(path, body)).json.warnings;
-
-  expect(await posted("/kv/n/a?ttl=60", "x")).toEqual(nearest("ttl", "ttl_ms"));
-  expect(await posted("/kv/n/a?CAS=0", "x")).toEqual(nearest("CAS", "cas"));
-  expect(await posted("/kv/n/a?_=17&dry_run=0", "x")).toBeUndefined();
-  expect(await posted("/broker/topics/t/produce?idempotencyKey=a", "x")).toEqual(
-    nearest("idempotencyKey", "idempotency_key"),
-  );
-  expect((await client.get("/broker/consume/t/r/0?limt=1")).json.warnings).toEqual(
+test("a read and ingest name a near miss in the URL, and no other unknown parameter", async () => {
+  expect((await client.get("/broker/consume/t/r/0?limt=1&colour=red")).json.warnings).toEqual(
     nearest("limt", "limit"),
   );
-  expect(await posted("/broker/topics?stric=1", { name: "t", replicas: 1 })).toEqual([
-    "Parameter replicas was ignored: it is not known",
-    ...nearest("stric", "strict"),
-  ]);
+  expect((await client.post("/broker/topics/t/ingest?keyField=a", "x")).json.warnings).toEqual(
+    nearest("keyField", "key_field"),
+  );
   const tail = await fetch(`${server.url}/broker/tail/t?ofset=1`, {
     headers: { authorization: "Bearer dev" },
   });
   expect([tail.headers.get("ayder-warning")]).toEqual(nearest("ofset", "offset"));
   await tail.body?.cancel();
-});
-
-test("a member that a body has twice is named", async () => {
-  const { json } = await client.post("/broker/topics", '{"name":"a","name":"b"}');
-
-  expect(json).toMatchObject({
-    topic: "b",
-    warnings: [expect.stringContaining("name is repeated")],
-  });
 });
 
 test.each([

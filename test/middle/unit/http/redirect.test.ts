@@ -222,7 +222,7 @@ describe("a follower", () => {
       expect([path, (await node.client.call("HEAD", path)).status]).toEqual([path, 200]);
     }
     expect((await node.client.call("HEAD", `/broker/tail/${topic}/0`)).status).toBe(200);
-    expect((await node.client.call("POST", "/admin/compact?x=1")).status).toBe(200);
+    expect((await node.client.call("POST", "/admin/compact?_=1")).status).toBe(200);
     const options = await node.client.call("OPTIONS", "/broker/commit", { token: null });
     expect(options.status).toBe(204);
   });
@@ -335,7 +335,7 @@ describe("a change of the leader while a body arrives", () => {
   test.each([
     ["/broker/topics/t/produce?partition=0&key=a%20b", ["half", "half"]],
     ["/broker/topics/gone/produce-ndjson?partition=0", ["half", "half"]],
-    ["/broker/commit?x=1", ['{"topic":"gone",', '"group":"g","partition":0,"offset":0}']],
+    ["/broker/commit?_=1", ['{"topic":"gone",', '"group":"g","partition":0,"offset":0}']],
     ["/broker/delete-before", ["{", "not JSON"]],
   ] as const)("redirects %s", async (path, halves) => {
     await using server = await startHttpNode();

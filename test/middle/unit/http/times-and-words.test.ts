@@ -1,4 +1,4 @@
-// Times and fixed words in requests work in every spelling that users have, or the reply says how they were read.
+// Times and fixed words in requests work in every spelling that users have, or are refused.
 
 import { afterAll, expect, test } from "bun:test";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
@@ -110,20 +110,18 @@ test("since and since_ms take a time, and refuse an ambiguous date", async () =>
   }
 }, 60_000);
 
-test("seconds in place of milliseconds get a warning", async () => {
+test("seconds in place of milliseconds are refused by reads too", async () => {
   const topic = await topicOf("1");
   const time = 1_714_557_600;
   for (const reply of [
     await call(`/broker/consume/${topic}/g?since_ms=${time}`),
     await call(`/broker/consume/${topic}/g/0?since_ms=${time}`),
     await call(`/broker/consume/missing/g?since_ms=${time}`),
-    await call(`/broker/groups/${topic}/g/reset`, { to: { time_ms: time } }),
-    await call(`/broker/topics/${topic}/produce?not_before_ms=${time}`, "x"),
-    await call("/broker/txn", { produce: [{ topic, value: "x", not_before_ms: time }] }),
-    (await call("/broker/query", { source: { topic, since_ms: time } })).stats,
-    (await call("/broker/sql", { sql: `select 1 from ${topic}`, since_ms: time })).stats,
+    await call(`/broker/tail/${topic}?since_ms=${time}`),
+    await call("/broker/query", { source: { topic, since_ms: time } }),
+    await call("/broker/sql", { sql: `select 1 from ${topic}`, since_ms: time }),
   ])
-    expect(reply).toMatchObject({ warnings: [expect.stringContaining("looks like seconds")] });
+    expect(reply.message).toEndWith("looks like seconds");
 }, 60_000);
 
 test("fixed words take any letter case, and flags take words", async () => {

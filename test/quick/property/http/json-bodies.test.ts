@@ -118,7 +118,7 @@ test("splitLines() decodes a line exactly if JSON.parse takes it for a string", 
 
 test.each(["", " ", "\r\n\t"])("a long string after %j has the limit of strings", (gap) => {
   const body = Buffer.from(`{"produce":[{"topic":"t","value":${gap}"${"x".repeat(3e6)}"}]}`);
-  const reader = readTransaction(body, 1 << 20, [], 16 << 20);
+  const reader = readTransaction(body, 1 << 20, 16 << 20);
   let step = reader.next();
   while (!step.done) step = reader.next();
   expect(step.value.ok).toBe(true);

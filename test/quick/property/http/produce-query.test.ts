@@ -67,8 +67,10 @@ test("the fast parser and the schema return the same for every query", () => {
       const refusal = readProduceQuery(url, lean);
       const checked = checkQuery(ProduceQuerySchema, url);
 
-      expect(refusal === undefined).toBe(checked.ok);
-      if (!checked.ok) return;
+      const isKnown = (pair: string): boolean =>
+        /^&?$/.test(pair) || Object.hasOwn(ProduceQuerySchema.entries, pair.split("=")[0] ?? "");
+      expect(refusal === undefined).toBe(checked.ok && (!hasQuery || query.every(isKnown)));
+      if (!checked.ok || refusal !== undefined) return;
       const said = checked.value;
       expect({ ...lean, warnings: undefined }).toEqual({
         warnings: undefined,

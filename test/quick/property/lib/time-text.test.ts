@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
-import { unitWarnings } from "../../../../src/base/lib/time-number.ts";
+import { otherUnitRule } from "../../../../src/base/lib/time-number.ts";
 import {
   isAmbiguousDate,
   nanosInText,
@@ -64,9 +64,12 @@ test.each([
   [20_240_501, "a date"],
   [20_240_501_100_000, "a date"],
 ])("%d in place of milliseconds looks like %s", (number, what) => {
-  expect(unitWarnings("since_ms", number).join()).toEndWith(`looks like ${what}`);
+  expect(otherUnitRule(number)).toEndWith(`looks like ${what}`);
 });
 
-test.each([undefined, -1, 0, 5000, 1_714_557_600_000])("%p gets no warning", (number) => {
-  expect(unitWarnings("since_ms", number)).toEqual([]);
-});
+test.each([-1, 0, 5000, 1_714_557_600_000, Date.UTC(9999, 11, 31)])(
+  "%p passes as milliseconds",
+  (number) => {
+    expect(otherUnitRule(number)).toBeUndefined();
+  },
+);

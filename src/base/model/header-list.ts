@@ -107,8 +107,6 @@ export function replyBytesOf(cursor: RecordCursor): number {
 
 /** Converts ranges of a record's headers. Those in ASCII are cut from one string, which is ten times as fast as a decoder. */
 class HeaderTexts {
-  /** Whether all ranges so far were UTF-8. */
-  isExact = true;
   readonly #headers: PackedHeaders;
   readonly #latin1: string;
 
@@ -122,17 +120,17 @@ class HeaderTexts {
     eachHeader(bytes, 0, bytes.length, flags, visit);
   }
 
-  /** Bytes that are not UTF-8 are replaced, and null becomes empty. */
-  text(start: number, end: number): string {
+  /** Undefined if the bytes are not UTF-8. Null becomes empty. */
+  text(start: number, end: number): string | undefined {
     if (start < 0) return "";
     if (this.#isAscii(start, end)) return this.#latin1.slice(start, end);
-    const text = decoder.decode(this.#headers.bytes.subarray(start, end));
-    this.isExact &&= !text.includes("\ufffd") || this.isUtf8(start, end);
-    return text;
+    const bytes = this.#headers.bytes.subarray(start, end);
+    return isUtf8(bytes) ? decodeText(bytes) : undefined;
   }
 
-  isUtf8(start: number, end: number): boolean {
-    return this.#isAscii(start, end) || isUtf8(this.#headers.bytes.subarray(start, end));
+  /** The text for a search, in which bytes that are not UTF-8 match nothing. */
+  searched(start: number, end: number): string {
+    return this.text(start, end) ?? decodeText(this.#headers.bytes.subarray(start, end));
   }
 
   base64(start: number, end: number): string {
@@ -146,20 +144,18 @@ class HeaderTexts {
   }
 }
 
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-
 /** Whether the value of a header of the record at the cursor, as a text, passes a test. */
 export function someHeaderValue(cursor: RecordCursor, test: (value: string) => boolean): boolean {
   const texts = new HeaderTexts(cursor);
   let isFound = false;
   texts.each((_from, _to, start, end) => {
-    isFound = test(texts.text(start, end));
+    isFound = test(texts.searched(start, end));
     return isFound;
   });
   return isFound;
 }
 
-/** The headers as an object of texts, and whether it has lost nothing. */
+/** The headers that are UTF-8 as an object of texts, and whether it has lost nothing. */
 function objectOf(texts: HeaderTexts): {
   readonly headers: HeaderMembers["headers"];
   readonly isExact: boolean;
@@ -168,21 +164,23 @@ function objectOf(texts: HeaderTexts): {
   let count = 0;
   let hasNull = false;
   texts.each((nameStart, nameEnd, start, end) => {
-    values.set(texts.text(nameStart, nameEnd), texts.text(start, end));
+    const [name, value] = [texts.text(nameStart, nameEnd), texts.text(start, end)];
+    if (name !== undefined && value !== undefined) values.set(name, value);
+    else if (name !== undefined) values.delete(name);
     hasNull ||= start < 0;
     count += 1;
   });
   const headers = Object.fromEntries(values);
   // An object has each name once, and puts names that are numbers first.
   const names = values.keys();
-  const isWhole = texts.isExact && !hasNull && values.size === count;
+  const isWhole = !hasNull && values.size === count;
   return {
     headers,
     isExact: isWhole && Object.keys(headers).every((name) => name === names.next().value),
   };
 }
 
-/** The headers of the record at the cursor as an object of texts. The last of a repeated name wins. */
+/** The headers of the record at the cursor that are UTF-8, as an object of texts. The last of a repeated name wins. */
 export const headerObjectOf = (cursor: RecordCursor): Readonly<Record<string, string>> =>
   objectOf(new HeaderTexts(cursor)).headers;
 
@@ -219,10 +217,11 @@ function eachListed(cursor: RecordCursor, visit: (header: ListedHeader) => void)
   const texts = new HeaderTexts(cursor);
   texts.each((nameStart, nameEnd, start, end) => {
     const value = start < 0 ? null : texts.base64(start, end);
+    const name = texts.text(nameStart, nameEnd);
     visit(
-      texts.isUtf8(nameStart, nameEnd)
-        ? { name: texts.text(nameStart, nameEnd), value_b64: value }
-        : { name_b64: texts.base64(nameStart, nameEnd), value_b64: value },
+      name === undefined
+        ? { name_b64: texts.base64(nameStart, nameEnd), value_b64: value }
+        : { name, value_b64: value },
     );
   });
 }

@@ -116,19 +116,16 @@ export function editedRecord(record: PackedRecord, { rename, added }: HeaderEdit
   return { key, headers, value, traits: traitsOf(isNull, hasNull, eventTimeMs) };
 }
 
-/** The first `max` headers that have a value, and at most `bytesMax` with their name, as text. */
+/** The first `max` headers that have a value, and at most `bytesMax` with their name. */
 export function smallHeaders(
   { bytes, flags }: PackedHeaders,
   max: number,
   bytesMax: number,
-): [string, string][] {
-  const small: [string, string][] = [];
+): { readonly name: Uint8Array; readonly value: Uint8Array }[] {
+  const small: ReturnType<typeof smallHeaders> = [];
   eachHeader(bytes, 0, bytes.length, flags, (nameStart, nameEnd, start, end) => {
     if (start >= 0 && small.length < max && nameEnd - nameStart + end - start <= bytesMax)
-      small.push([
-        decodeText(bytes.subarray(nameStart, nameEnd)),
-        decodeText(bytes.subarray(start, end)),
-      ]);
+      small.push({ name: bytes.subarray(nameStart, nameEnd), value: bytes.subarray(start, end) });
   });
   return small;
 }

@@ -1,11 +1,11 @@
 // A schedule in the fields that set it again: for replies, and for the report of a repair.
 
-import { isUtf8 } from "node:buffer";
 import { decodeText } from "../lib/bytes.ts";
 import { headerListOf, isText, listedHeaders } from "./header-list.ts";
 import type { PlainRecord } from "./produce.ts";
 import { RECORD_HAS_NULL_HEADERS } from "./record.ts";
 import type { ScheduleRow } from "./schedule.ts";
+import { shownBytes } from "./shown-bytes.ts";
 
 /** When and where a schedule fires. */
 export const shownDefinition = ({
@@ -26,10 +26,6 @@ export const shownDefinition = ({
 
 /** The record of a schedule. */
 export function shownRecord({ key, headers: bytes, value, traits }: PlainRecord): object {
-  const part = (name: string, content: Uint8Array): object =>
-    isUtf8(content)
-      ? { [name]: Buffer.from(content).toString() }
-      : { [`${name}_b64`]: content.toBase64() };
   const flags = traits?.hasNullHeaders === true ? RECORD_HAS_NULL_HEADERS : 0;
   const list = bytes && headerListOf({ bytes, headersStart: 0, headersEnd: bytes.length, flags });
   const texts = list
@@ -38,8 +34,8 @@ export function shownRecord({ key, headers: bytes, value, traits }: PlainRecord)
   const headers = Object.fromEntries(texts ?? []);
   const isExact = Object.keys(headers).length === list?.length;
   return {
-    ...(key && part("key", key)),
+    ...(key && shownBytes("key", key)),
     ...(list && (isExact ? { headers } : { header_list: listedHeaders(list) })),
-    ...(traits?.isNull === true ? { value_b64: null } : part("value", value)),
+    ...(traits?.isNull === true ? { value_b64: null } : shownBytes("value", value)),
   };
 }

@@ -77,7 +77,7 @@ const EXACT: readonly Sent[] = [
   { value_b64: b64(Buffer.alloc(300_000, "o")), event_time_ms: -(2 ** 40) - 1 },
   {
     value_b64: b64("v"),
-    headers: { a: "", "\ufffd": "\ufffd\0", b: "" },
+    headers: { a: "", b: "" },
     header_list: [
       { name: "a", value_b64: b64("1") },
       { name_b64: "/w==", value_b64: "/wA=" },

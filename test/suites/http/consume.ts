@@ -186,10 +186,10 @@ export function consumeTests(client: () => ContractClient): void {
 
       const { messages } = await read(topic);
 
-      expect(messages.map(({ value }: { value: string }) => value)).toEqual([
-        ...values,
-        'a\ufffd"b',
-        "\ufffd",
+      expect(messages).toMatchObject([
+        ...values.map((value) => ({ value })),
+        { value_b64: "Yf8iYg==" },
+        { value_b64: "5rw=" },
       ]);
     });
 

@@ -40,10 +40,49 @@ export function exactRecordTests(client: () => ContractClient): void {
         {
           value: null,
           event_time_ms: Date.UTC(2025, 5, 1, 12),
-          headers: { a: "", "\ufffd": "\ufffd\0" },
+          headers: { a: "" },
           header_list: LIST,
         },
       ]);
+    });
+
+    test("every read gives bytes that are not UTF-8 as base64, and text as text", async () => {
+      const topic = await client().topic(1);
+      const queue = `/broker/groups/${topic}/q`;
+      await client().call("PUT", queue, { body: '{"mode":"queue"}' });
+      // The second value ends inside a character, and the third is cut there by lists.
+      const records = [
+        { key: "é", value_b64: "CJYB" },
+        { key_b64: "/w==", value_b64: "YcM=" },
+        { key_b64: "gA==", value: `a${"é".repeat(511)}` },
+      ];
+      await batch(topic, records);
+      await batch(topic, [{ value: `a${"é".repeat(512)}` }]);
+      const list = async (path: string, name = "messages") => (await client().get(path)).json[name];
+      const tail = await fetch(`${client().url}/broker/tail/${topic}?until=end`, {
+        headers: { authorization: "Bearer dev" },
+      });
+
+      const reads = [
+        (await tail.text()).split("\n").flatMap((line) => (line ? JSON.parse(line) : [])),
+        await list(`/broker/consume/${topic}/g`),
+        await list(`/broker/topics/${topic}/messages?order=oldest`),
+        await list(`${queue}/jobs?state=ready`, "jobs"),
+        (await client().post("/broker/lease", { topic, group: "q", limit: 9 })).json.messages,
+      ];
+
+      for (const read of reads) {
+        expect(read).toMatchObject([...records, { value: expect.stringMatching(/^aé+$/) }]);
+        expect([read[0].value, read[1].key, read[1].value]).toEqual([
+          undefined,
+          undefined,
+          undefined,
+        ]);
+      }
+      expect((await list(`/broker/consume/${topic}/g?only=keys`))[1].key_b64).toBe("/w==");
+      expect(await list(`/broker/topics/${topic}/messages/0/1`, "message")).toMatchObject({
+        ...records[1],
+      });
     });
 
     test("what consume returns can be written again, as a batch or a transaction", async () => {
@@ -61,7 +100,7 @@ export function exactRecordTests(client: () => ContractClient): void {
       expect(await stored(to, "&encoding=b64")).toEqual([
         ...records,
         ...records,
-        { value_b64: btoa("null") },
+        { value_b64: null },
       ]);
     });
 

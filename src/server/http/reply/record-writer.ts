@@ -28,13 +28,15 @@ function takeSpare(): Uint8Array {
 const FRAME_BYTES = 256;
 
 const encoder = new TextEncoder();
-const repairer = new TextDecoder("utf-8", { ignoreBOM: true });
 
 const ascii = (text: string): Uint8Array => encoder.encode(text);
 
 const OFFSET = ascii('{"offset":');
 const KEY = ascii(',"key":"');
 const KEY_B64 = ascii(',"key_b64":"');
+/** What follows a member's name up to its text, and the same for base64. */
+const OPENING = ascii('":"');
+const OPENING_B64 = ascii('_b64":"');
 const NULL = ascii("null");
 const EVENT_TIME = ascii(',"event_time_ms":');
 const EARLY_EVENT_TIME = ascii(',"event_time_ms":-');
@@ -73,7 +75,7 @@ const ESCAPES = (() => {
 })();
 const HEX = ascii("0123456789abcdef");
 
-/** The encoding of record keys and values in a reply: text or base64. */
+/** The encoding of record keys and values in a reply. With `text`, those that are not UTF-8 are base64 all the same. */
 export type Encoding = "text" | "b64";
 
 /** Encodes records for an HTTP reply into a growing buffer. */
@@ -105,7 +107,7 @@ export class RecordWriter {
   /** Writes the record at the cursor as a JSON object. */
   record(offset: number, timestampMs: number, cursor: RecordCursor): void {
     const keyBytes = cursor.keyStart < 0 ? 0 : cursor.keyEnd - cursor.keyStart;
-    // A JSON escape takes at most 6 bytes, a replaced invalid byte 3, and base64 takes 4 bytes for 3.
+    // A JSON escape takes at most 6 bytes, and base64 takes 4 bytes for 3.
     const growth = this.#isBase64 ? 1.5 : 6;
     this.#ensure(FRAME_BYTES + (cursor.valueEnd - cursor.valueStart + keyBytes) * growth);
     this.#copy(OFFSET);
@@ -255,10 +257,17 @@ export class RecordWriter {
     } while (small > 0);
   }
 
-  /** Writes a record's key or value as JSON string content or base64, then the closing quote. The caller has reserved the space. */
+  /**
+   * Writes a record's key or value as JSON string content or base64, then the closing quote. The caller has reserved the
+   * space, and has written the member's name, which gets the suffix `_b64` if the bytes are not UTF-8.
+   */
   #content(source: Uint8Array, start: number, end: number): void {
     if (this.#isBase64) this.#base64(source, start, end);
-    else this.#string(source, start, end);
+    else if (!this.#string(source, start, end)) {
+      this.length -= OPENING.length;
+      this.#copy(OPENING_B64);
+      this.#base64(source, start, end);
+    }
     this.bytes[this.length++] = QUOTE_BYTE;
   }
 
@@ -295,36 +304,23 @@ export class RecordWriter {
     this.length = at;
   }
 
-  #string(source: Uint8Array, start: number, end: number): void {
+  /** Returns false, and writes nothing, if the bytes are not UTF-8. */
+  #string(source: Uint8Array, start: number, end: number): boolean {
     const target = this.bytes;
     let at = this.length;
+    let isChecked = false;
     for (let i = start; i < end; i++) {
       const byte = source[i] as number;
-      if (byte >= 128) {
-        // At the first non-ASCII byte, check the record's whole value: valid UTF-8 is copied, and invalid bytes are replaced.
-        const value = source.subarray(start, end);
-        const good = isUtf8(value) ? value : encoder.encode(repairer.decode(value));
-        this.#utf8(good);
-        return;
+      if (byte >= 128 && !isChecked) {
+        if (!isUtf8(source.subarray(i, end))) return false;
+        isChecked = true;
       }
       const letter = ESCAPES[byte] as number;
       if (letter === 0) target[at++] = byte;
       else at = this.#escape(at, byte, letter);
     }
     this.length = at;
-  }
-
-  #utf8(source: Uint8Array): void {
-    // Replacing invalid UTF-8 can make a value three times as long, which fits into the space reserved for JSON escapes.
-    const target = this.bytes;
-    let at = this.length;
-    for (let i = 0; i < source.length; i++) {
-      const byte = source[i] as number;
-      const letter = ESCAPES[byte] as number;
-      if (letter === 0) target[at++] = byte;
-      else at = this.#escape(at, byte, letter);
-    }
-    this.length = at;
+    return true;
   }
 
   #escape(start: number, byte: number, letter: number): number {

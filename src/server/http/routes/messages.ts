@@ -14,6 +14,7 @@ import {
 } from "../../../base/model/header-list.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
+import { shownBytes } from "../../../base/model/shown-bytes.ts";
 import {
   type Browsed,
   browse,
@@ -150,7 +151,7 @@ async function pageOf(
         if (!isFound && framed === undefined) return undefined;
         const chars = (framed?.key_b64?.length ?? 0) + (framed?.value_b64?.length ?? 0);
         framedChars += chars;
-        count(shownBytesOf(cursor) + chars);
+        count(listedBytesOf(cursor) + chars);
         const message = messageOf(cursor, partition, query.encoding, limits.BROWSE_SHOWN_BYTES);
         return { message, isFound, hasKey, framed };
       },
@@ -284,7 +285,7 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
 const MESSAGE_BYTES = 512;
 
 /** About the memory of the record at the cursor as a listed message. */
-function shownBytesOf(cursor: RecordCursor): number {
+function listedBytesOf(cursor: RecordCursor): number {
   const bytesMax = limits.BROWSE_SHOWN_BYTES;
   return (
     MESSAGE_BYTES +
@@ -317,23 +318,20 @@ function messageOf(
   bytesMax: number,
 ): Candidate["message"] {
   const { bytes, keyStart, keyEnd, valueStart, valueEnd, headersStart, headersEnd } = cursor;
-  const shown = (start: number, end: number): string => {
-    let cut = Math.min(end, start + bytesMax);
-    if (encoding === "b64") return bytes.subarray(start, cut).toBase64();
-    // Do not cut inside a character, which has up to three continuation bytes.
-    for (let i = 0; i < 3 && cut < end && (bytes[cut] ?? 0) >> 6 === 2; i++) cut -= 1;
-    return decoder.decode(bytes.subarray(start, cut));
-  };
-  const suffix = encoding === "b64" ? "_b64" : "";
+  const isBase64 = encoding === "b64";
+  const shown = (name: string, start: number, end: number): object =>
+    shownBytes(name, bytes.subarray(start, end), { bytesMax, isBase64 });
   const [valueBytes, headersBytes] = [valueEnd - valueStart, headersEnd - headersStart];
   return {
     offset: cursor.offset,
     partition,
     timestamp_ms: cursor.timestampMs,
-    [`value${suffix}`]: cursor.isNull ? null : shown(valueStart, valueEnd),
+    ...(cursor.isNull
+      ? { [isBase64 ? "value_b64" : "value"]: null }
+      : shown("value", valueStart, valueEnd)),
     value_bytes: valueBytes,
     ...(cursor.eventTimeMs !== -1 && { event_time_ms: cursor.eventTimeMs }),
-    ...(keyStart >= 0 && { [`key${suffix}`]: shown(keyStart, keyEnd) }),
+    ...(keyStart >= 0 && shown("key", keyStart, keyEnd)),
     ...(headersStart >= 0 && headersBytes <= bytesMax && headerMembersOf(cursor)),
     ...(Math.max(valueBytes, keyEnd - keyStart, headersBytes) > bytesMax && { truncated: true }),
   };

@@ -4,8 +4,10 @@ import { limits } from "../../../base/config/mod.ts";
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
+import { isText, listedHeaders } from "../../../base/model/header-list.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { smallHeaders } from "../../../base/model/packed-headers.ts";
+import { shownBytes } from "../../../base/model/shown-bytes.ts";
 import type { Job, JobState, KeptMark, QueueName } from "../../../engine/broker/mod.ts";
 import {
   findTopic,
@@ -311,20 +313,23 @@ const markBefore = ({ partition, offset }: Pick<Job, "partition" | "offset">): s
 
 /** A job, as replies show it. */
 export function shownJob({ record, ...job }: Job, isBase64: boolean): object {
-  const part = (name: string, bytes: Uint8Array | undefined): object => {
-    const start = bytes?.subarray(0, limits.JOB_SHOWN_BYTES_MAX);
-    const text = start === undefined ? null : isBase64 ? start.toBase64() : decodeText(start);
-    return { [isBase64 ? `${name}_b64` : name]: text, [`${name}_bytes`]: bytes?.length ?? 0 };
-  };
+  const part = (name: string, bytes: Uint8Array | undefined): object => ({
+    ...(bytes === undefined
+      ? { [isBase64 ? `${name}_b64` : name]: null }
+      : shownBytes(name, bytes, { bytesMax: limits.JOB_SHOWN_BYTES_MAX, isBase64 })),
+    [`${name}_bytes`]: bytes?.length ?? 0,
+  });
   const { JOB_SHOWN_HEADERS_MAX: max, JOB_SHOWN_HEADER_BYTES_MAX: bytesMax } = limits;
   const headers = record ? smallHeaders(record.headers, max, bytesMax) : [];
+  const texts = headers.filter(isText).map(({ name, value }) => [name, value].map(decodeText));
   return {
     partition: job.partition,
     offset: job.offset,
     timestamp_ms: job.timeMs ?? record?.timestampMs ?? null,
     ...part("key", record?.key),
     ...part("value", record?.isNull ? undefined : record?.value),
-    headers: headers.length > 0 ? Object.fromEntries(headers) : undefined,
+    headers: texts.length > 0 ? Object.fromEntries(texts) : undefined,
+    header_list: texts.length < headers.length ? listedHeaders(headers) : undefined,
     attempts: job.attempts,
     cancelled: job.isCancelled,
     merged_from: job.mergedFrom,

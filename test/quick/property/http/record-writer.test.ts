@@ -1,6 +1,7 @@
 // Compares the encoder that writes records as JSON with JSON.stringify.
 
 import { expect, test } from "bun:test";
+import { isUtf8 } from "node:buffer";
 import fc from "fast-check";
 import {
   encodeHeaders,
@@ -59,8 +60,9 @@ test("text and base64 values are those of a simple JSON writer", () => {
           offset,
           partition: 3,
           timestamp_ms: 1000 + i,
-          ...(isBase64 ? { value_b64: base64(value) } : { value: decode(value) }),
-          ...(key !== undefined && (isBase64 ? { key_b64: base64(key) } : { key: decode(key) })),
+          ...(isBase64 || !isUtf8(value) ? { value_b64: base64(value) } : { value: decode(value) }),
+          ...(key !== undefined &&
+            (isBase64 || !isUtf8(key) ? { key_b64: base64(key) } : { key: decode(key) })),
           ...(headers !== undefined && { headers }),
         }));
         const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(
@@ -89,7 +91,7 @@ test("base64 returns all bytes for every length", () => {
 
 test("a value in which every byte needs escaping fits into the buffer", () => {
   const writer = new RecordWriter();
-  for (const byte of [0, 34, 92, 255]) {
+  for (const byte of [0, 34, 92]) {
     const value = new Uint8Array(300_000).fill(byte);
 
     writer.reset(0, "text").record(0, 0, stored(value, undefined, value));

@@ -29,6 +29,7 @@ import {
   type Topic,
   type TopicRequest,
   topicExists,
+  UNNAMED_PARTITIONER,
 } from "../topics/mod.ts";
 import type { ControlLimits, Controls } from "./controls.ts";
 import { partsByName } from "./owned.ts";
@@ -197,7 +198,10 @@ export class TopicChanges {
   }
 
   #new(request: TopicRequest, topicId: number, partitions: number): Decided<CreatedTopic> {
-    const { name, ttlMs = 0, maxBytes = 0, partitioner = "xxhash32", defaults } = request;
+    const { name, ttlMs = 0, maxBytes = 0, defaults } = request;
+    // Below this level the log cannot store a hash, and a topic without one has xxhash32.
+    const mayChoose = this.#replica.state.featureLevel >= FEATURE.kafka;
+    const partitioner = request.partitioner ?? (mayChoose ? "murmur2" : UNNAMED_PARTITIONER);
     const mode = request.mode ?? defaults?.mode ?? "sealed";
     const blank = { id: topicId, name, mode, settings: NO_SETTINGS, rule: NO_RULE };
     const changes = request.settings ?? new Map();

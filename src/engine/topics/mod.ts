@@ -19,6 +19,7 @@ export {
   NAME_RULE,
   PARTITIONERS,
   type Partitioner,
+  UNNAMED_PARTITIONER,
 } from "./names.ts";
 export type { Budget } from "./offset-buckets.ts";
 export { type ProducerSearch, ProducerTable } from "./producers.ts";

@@ -41,11 +41,14 @@ export const PARTITIONERS = ["xxhash32", "murmur2", "crc32"] as const;
 /** The hash by which the keys of a topic choose their partitions. */
 export type Partitioner = (typeof PARTITIONERS)[number];
 
+/** The hash of stored data that names none. */
+export const UNNAMED_PARTITIONER: Partitioner = "xxhash32";
+
 /** The partition for a record key. docs/format.md fixes the algorithms: if one changed, records of one key would be in two partitions. */
 export function choosePartition(
   key: Uint8Array,
   partitions: number,
-  partitioner: Partitioner = "xxhash32",
+  partitioner: Partitioner,
 ): number {
   if (partitioner === "xxhash32") return hash32(key) % partitions;
   return (partitioner === "crc32" ? crc32(key) : murmur2(key) & 0x7f_ff_ff_ff) % partitions;

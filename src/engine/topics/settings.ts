@@ -6,7 +6,7 @@ import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { cutText, invalidParameter } from "../../base/model/invalid-parameter.ts";
 import { LEAD_MS_DEFAULT } from "../../base/model/keyed-commands.ts";
 import type { CODEC } from "../../base/model/record.ts";
-import type { Partitioner } from "./names.ts";
+import { type Partitioner, UNNAMED_PARTITIONER } from "./names.ts";
 import type { RetentionRule } from "./retention.ts";
 
 /** Values of settings by their names. */
@@ -162,7 +162,7 @@ const NOTES: readonly string[] = ["replicas", "enforced", ...RETENTION];
 /** The settings of a topic from the JSON text of its `topicConfigured` command. */
 export function parseSettings(text: string): TopicSettings {
   const {
-    partitioner = "xxhash32",
+    partitioner = UNNAMED_PARTITIONER,
     wasCompacted,
     ...stored
   } = JSON.parse(text || "{}") as NamedSettings;

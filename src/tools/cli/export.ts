@@ -15,6 +15,7 @@ import {
   type SalvagedRecords,
   startProblems,
 } from "../../engine/log/mod.ts";
+import { parseSettings, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
 import { needed } from "./client/plan.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { usageOf } from "./help.ts";
@@ -146,7 +147,8 @@ export function* linesOf(
   records: SalvagedRecords,
   isWanted = (_offset: number): boolean => true,
 ): Generator<string> {
-  const { topic, topicId, partition, bytes } = records;
+  const { topic, topicId, partitions, partition, bytes } = records;
+  const { partitioner } = parseSettings(records.settingsText ?? "");
   const cursor = new RecordCursor().open(records).skipTo(records.firstOffset);
   while (cursor.next()) {
     if (!isWanted(cursor.offset)) continue;
@@ -162,6 +164,9 @@ export function* linesOf(
       ...(cursor.isNull
         ? { value: null }
         : textOrBase64("value", bytes.subarray(valueStart, valueEnd))),
+      // With these, `ayder reload` creates a topic in which a key keeps its partition, even from a selection of the lines.
+      ...(partitioner !== UNNAMED_PARTITIONER && { partitioner }),
+      ...(keyStart >= 0 && { partitions }),
     });
   }
 }

@@ -17,7 +17,7 @@ import {
   type StoredRecord,
   StoredTopic,
 } from "../../engine/log/mod.ts";
-import { isLabel, LABEL_RULE } from "../../engine/topics/mod.ts";
+import { isLabel, LABEL_RULE, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
 import { type Fields, percentEncoded } from "./client/plan.ts";
 import { type Ask, Connection } from "./connection.ts";
@@ -61,8 +61,13 @@ export async function restoreTopic(
   const topic = storedTopic(file, shelf, name);
   const { partitions } = topic.metadata ?? { partitions: 0 };
   const target = new Target(new Connection({ urls: [url], token, ca }), url, as);
-  const { partitioner, replicas, ...settings } = topic.settings;
-  await target.open({ partitions, partitioner, replication_factor: replicas && Number(replicas) });
+  const { partitioner = UNNAMED_PARTITIONER, replicas, ...settings } = topic.settings;
+  const shape = { partitions, partitioner, replication_factor: replicas && Number(replicas) };
+  const hasKeys = (): boolean =>
+    storedTopic(file, shelf, name)
+      .records()
+      .some(({ key }) => key !== undefined);
+  await target.open(shape, () => partitions > 1 && hasKeys());
   if (target.found > 0) await target.verify(storedTopic(file, shelf, name).records());
   let shownMs = 0;
   for (const record of topic.records()) {
@@ -190,10 +195,20 @@ class Target {
     return this.#partitions.reduce((sum, { found }) => sum + found, 0);
   }
 
-  /** Creates the target topic of the restore if it does not exist, and reads how many records each partition has. */
-  async open(shape: object): Promise<void> {
+  /**
+   * Creates the target topic of the restore if it does not exist, and reads how many records each partition has.
+   * @param needsHash Whether later records of a key must find the partition of the restored ones.
+   */
+  async open(shape: { readonly partitioner: string }, needsHash: () => boolean): Promise<void> {
     await this.#ask("/broker/topics", { name: this.#topic, ...shape });
     const shown = await this.#ask(`/broker/topics/${this.#topic}`);
+    const { partitioner = UNNAMED_PARTITIONER } = shown;
+    if (partitioner !== shape.partitioner && needsHash())
+      throw unavailable(
+        this.#url,
+        this.#act,
+        `it has the partitioner ${partitioner}, and the backup has ${shape.partitioner}, so a key would be in two partitions. Delete the topic, or restore it under another name with --as`,
+      );
     this.#topicId = Number(shown["topic_id"]);
     const details = shown["partition_details"] as readonly { readonly next_offset: number }[];
     this.#partitions = details.map(({ next_offset: next }) => new TargetPartition(next));

@@ -8,7 +8,6 @@ import type { TopicChanges } from "../topic-changes.ts";
 
 const requestFor = (name: string, partitions: number): TopicRequest => ({
   name,
-  partitioner: "murmur2",
   defaults: { partitions, mode: "sealed" },
 });
 

@@ -14,11 +14,13 @@
 //
 // A sector that the disk cannot read is treated as damaged bytes, so the scan continues behind it.
 
+import { decodeText } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, FatalError, orDamage } from "../../../base/lib/fatal.ts";
 import { verified } from "../../../base/model/batches/open.ts";
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { hideAborted } from "../../../base/model/holes.ts";
+import { KEYED_TABLE, keyedTableOf, keyedValueOf } from "../../../base/model/keyed-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import {
   FileError,
@@ -52,6 +54,9 @@ export interface SalvagedRecords {
   readonly topicId: number;
   /** Name of the topic; undefined if the command that created it is lost. */
   readonly topic: string | undefined;
+  /** The topic's number of partitions, and a text of its settings with its partitioner; undefined if it has none, or if they are lost. */
+  readonly partitions: number | undefined;
+  readonly settingsText: string | undefined;
   readonly partition: number;
   readonly baseOffset: number;
   readonly count: number;
@@ -109,6 +114,9 @@ export class Salvage {
   readonly #files: SalvageableFiles;
   readonly #readable: ReadableFiles;
   readonly #names = new Map<number, string>();
+  readonly #partitions = new Map<number, number>();
+  /** Any version of a topic's settings serves, because its partitioner never changes. */
+  readonly #settings = new Map<number, string>();
   readonly #deleted = new Set<number>();
   /** The topics of a whole base. It has no commands for those that were deleted before it. */
   #based = { idMax: 0, topicIds: new Set<number>() };
@@ -223,8 +231,13 @@ export class Salvage {
       this.damagedPlaces += 1;
       return undefined;
     }
-    const topic = this.#names.get(topicId);
-    const place = { topicId, topic, partition, baseOffset, count, firstOffset, timestampMs };
+    const topic = {
+      topicId,
+      topic: this.#names.get(topicId),
+      partitions: this.#partitions.get(topicId),
+      settingsText: this.#settings.get(topicId),
+    };
+    const place = { ...topic, partition, baseOffset, count, firstOffset, timestampMs };
     const records = orDamage(() => verified({ ...place, bytes, start, end }));
     if (records instanceof DamagedRecords) {
       this.damagedPlaces += 1;
@@ -311,14 +324,19 @@ export class Salvage {
     this.#onCommand(item, index);
     this.#transactions.take(item, index, isSaved);
     this.#packed.take(item);
+    if (item.kind === COMMAND.keyedSet && keyedTableOf(item) === KEYED_TABLE.topicConfigured)
+      this.#settings.set(item.topicId, decodeText(keyedValueOf(item)));
     const isKnown =
       item.kind === COMMAND.topicCreated ||
       item.kind === COMMAND.topicDeleted ||
       item.kind === COMMAND.progressed ||
       item.kind === COMMAND.floorRaised;
     const command = isKnown ? item.control() : undefined;
-    if (command?.kind === "topicCreated") this.#names.set(command.topicId, command.name);
-    else if (command?.kind === "topicDeleted") this.#deleted.add(command.topicId);
+    if (command?.kind === "topicCreated") {
+      const { topicId, name, partitions } = command;
+      this.#names.set(topicId, name);
+      this.#partitions.set(topicId, Math.max(partitions, this.#partitions.get(topicId) ?? 0));
+    } else if (command?.kind === "topicDeleted") this.#deleted.add(command.topicId);
     else if (command?.kind === "progressed") {
       const key = partitionKey(command.topicId, command.partition);
       const end = Math.max(this.#expectedEnds.get(key) ?? 0, command.nextOffset);

@@ -6,13 +6,18 @@ import { listedHeaders, plainOf } from "../../../base/model/header-list.ts";
 import { KV_TTL_MS_MAX } from "../../../base/model/kv.ts";
 import { putRecord, recordSize } from "../../../base/model/record.ts";
 import { TRANSACTION_PARTS_MAX } from "../../../base/model/transaction.ts";
+import {
+  choosePartition,
+  type Partitioner,
+  UNNAMED_PARTITIONER,
+} from "../../../engine/topics/mod.ts";
 import { type Fields, type Plan, printOutcome, queryOf, type Session } from "../client/plan.ts";
 import type { Ask } from "../connection.ts";
-import { openSource } from "../import/source.ts";
+import { openSource, type Source } from "../import/source.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import { barOf } from "../terminal.ts";
-import { type SavedKey, type SavedRecord, savedIn } from "./lines.ts";
+import { type SavedKey, type SavedRecord, type SavedTopic, savedIn } from "./lines.ts";
 
 /** The progress takes two parts of a transaction. */
 const BATCH_PARTS_MAX = TRANSACTION_PARTS_MAX - 2;
@@ -36,19 +41,18 @@ export function reload({ words: [file = ""] }: Given<"reload">): Plan {
       using ending = new DisposableStack();
       ending.defer(() => output.progress(""));
       const loader = new Loader(session, act, source.hash);
-      const needs = new Map<string, { partitions: number; line: number }>();
+      const needs = new Map<string, SavedTopic & { readonly line: number }>();
       for await (const [line, saved] of savedIn(source)) {
         if ("namespace" in saved) continue;
-        const own = "partitions" in saved ? saved.partitions : saved.partition + 1;
-        const partitions = Math.max(own, needs.get(saved.topic)?.partitions ?? 0);
-        needs.set(saved.topic, { partitions, line });
+        const { topic, partitioner } = saved;
+        const partitions = Math.max(saved.partitions, needs.get(topic)?.partitions ?? 0);
+        needs.set(topic, { topic, partitioner, partitions, line });
       }
       const done = await loader.resume();
-      for (const [topic, { partitions, line }] of needs)
-        if (line > done) await loader.provide(topic, partitions);
+      for (const need of needs.values()) if (need.line > done) await loader.provide(need, source);
       let found = 0;
       for await (const [line, saved] of savedIn(source))
-        if ("partitions" in saved) continue;
+        if (!("key" in saved)) continue;
         else if (line <= done) found += 1;
         else await loader.take(line, saved);
       await loader.flush();
@@ -61,6 +65,21 @@ export function reload({ words: [file = ""] }: Given<"reload">): Plan {
       );
     },
   };
+}
+
+/** Whether all keys of a topic in the file are where its own hash puts them, and another hash would move one. */
+async function splitsKeys(
+  source: Source,
+  { topic, partitions, partitioner }: SavedTopic,
+  other: Partitioner,
+): Promise<boolean> {
+  let isMoved = false;
+  for await (const [, saved] of savedIn(source)) {
+    if (!("partition" in saved) || saved.topic !== topic || saved.key === undefined) continue;
+    if (choosePartition(saved.key, partitions, partitioner) !== saved.partition) return false;
+    isMoved ||= choosePartition(saved.key, partitions, other) !== saved.partition;
+  }
+  return isMoved;
 }
 
 /** The value of the progress key. */
@@ -104,11 +123,21 @@ class Loader {
     return this.#line;
   }
 
-  /** Creates a topic, or adds the partitions that it lacks. */
-  async provide(name: string, partitions: number): Promise<void> {
+  /** Creates a topic, or adds the partitions that it lacks. Throws `FatalError` if its hash would split the file's keys. */
+  async provide(need: SavedTopic, source: Source): Promise<void> {
+    const { topic: name, partitions, partitioner } = need;
     const found = await this.#find(`/broker/topics/${name}`);
-    if (Number(found?.["partitions"] ?? 0) < partitions)
-      await this.#ask("/broker/topics", { name, partitions, mode: found?.["mode"] ?? "sealed" });
+    const hash = (found?.["partitioner"] ?? UNNAMED_PARTITIONER) as Partitioner;
+    const count = Number(found?.["partitions"] ?? 0);
+    const wanted = { ...need, partitions: Math.max(partitions, count) };
+    if (found !== undefined && hash !== partitioner && (await splitsKeys(source, wanted, hash)))
+      throw new FatalError(
+        "check_failed",
+        `The topic ${name} has the partitioner ${hash}, and the file has ${partitioner}, so a key would be in two partitions: delete the topic, or create it with --partitioner ${partitioner}`,
+      );
+    const mode = found?.["mode"] ?? "sealed";
+    if (count < partitions)
+      await this.#ask("/broker/topics", { name, partitions, mode, partitioner });
   }
 
   async take(line: number, saved: SavedRecord | SavedKey): Promise<void> {

@@ -4,16 +4,29 @@ import { isUtf8 } from "node:buffer";
 import { withDueTime } from "../../../base/model/due-time.ts";
 import { type CopiedRecord, parseHeaderList } from "../../../base/model/header-list.ts";
 import { KV_KEY_BYTES_MAX } from "../../../base/model/kv.ts";
-import { isLabel, isName } from "../../../engine/topics/mod.ts";
+import {
+  isLabel,
+  isName,
+  PARTITIONERS,
+  type Partitioner,
+  UNNAMED_PARTITIONER,
+} from "../../../engine/topics/mod.ts";
 import type { Fields } from "../client/plan.ts";
 import { BadInput } from "../import/bad-input.ts";
 import type { Source } from "../import/source.ts";
 
 const PARTITIONS_MAX = 256;
 
-/** A record, and where it belongs. */
-export interface SavedRecord extends CopiedRecord {
+/** What a line says about its topic. */
+export interface SavedTopic {
   readonly topic: string;
+  /** The topic has at least so many. */
+  readonly partitions: number;
+  readonly partitioner: Partitioner;
+}
+
+/** A record, and where it belongs. */
+export interface SavedRecord extends CopiedRecord, SavedTopic {
   readonly partition: number;
   /** -1 once the topic has refused the time. */
   eventTimeMs: number;
@@ -27,7 +40,7 @@ export interface SavedKey {
   readonly expiresMs: number | undefined;
 }
 
-type Saved = { readonly topic: string; readonly partitions: number } | SavedRecord | SavedKey;
+type Saved = SavedTopic | SavedRecord | SavedKey;
 
 /** Yields each line that is not blank, with its number. Throws `BadInput`. */
 export async function* savedIn(source: Source): AsyncGenerator<readonly [number, Saved]> {
@@ -83,8 +96,12 @@ function savedOf(text: string, line: number): Saved {
     };
   }
   const topic = nameOf("topic", isName);
+  const { partitioner: hash = UNNAMED_PARTITIONER } = fields;
+  const partitioner = PARTITIONERS.find((one) => one === hash) ?? bad("partitioner");
   if (!("offset" in fields || "partition" in fields))
-    return { topic, partitions: whole("partitions", 1, PARTITIONS_MAX) };
+    return { topic, partitioner, partitions: whole("partitions", 1, PARTITIONS_MAX) };
+  const partition = whole("partition", 0, PARTITIONS_MAX - 1);
+  const partitions = "partitions" in fields ? whole("partitions", 1, PARTITIONS_MAX) : 1;
   const { headers = {}, header_list: list } = fields;
   if (typeof headers !== "object" || headers === null) return bad("headers");
   const listed = list ?? Object.entries(headers).map(([name, value]) => ({ name, value }));
@@ -93,7 +110,9 @@ function savedOf(text: string, line: number): Saved {
   const isNull = fields["value"] === null;
   return {
     topic,
-    partition: whole("partition", 0, PARTITIONS_MAX - 1),
+    partitioner,
+    partitions: Math.max(partitions, partition + 1),
+    partition,
     key,
     headers: Number.isSafeInteger(appendedMs) ? withDueTime(parsed, Number(appendedMs)) : parsed,
     value: isNull ? new Uint8Array(0) : (bytesOf("value") ?? bad("value")),

@@ -35,7 +35,7 @@ test.each(["", "a b", "ä", "a/b", "a\n", "x".repeat(250), "a\0"])(
 
 test("the partition of a key never changes", () => {
   expect(
-    ["", "abc", "order-1", "order-2"].map((key) => choosePartition(encodeText(key), 8)),
+    ["", "abc", "order-1", "order-2"].map((key) => choosePartition(encodeText(key), 8, "xxhash32")),
   ).toEqual(["", "abc", "order-1", "order-2"].map((key) => Bun.hash.xxHash32(key, 0) % 8));
-  expect(choosePartition(encodeText("abc"), 8)).toBe(0x32_d1_53_ff % 8);
+  expect(choosePartition(encodeText("abc"), 8, "xxhash32")).toBe(0x32_d1_53_ff % 8);
 });

@@ -13,7 +13,14 @@ export const HOOKS = {
   standard: { topic: "events", scheme: "standard-webhooks", secret: SECRET },
   stripe: { topic: "events", scheme: "stripe", secret: SECRET, key: "$.data.customer" },
   github: { topic: "events", scheme: "github", secret: SECRET },
-  plain: { topic: "events", scheme: "hmac", secret: SECRET, header: "X-Sig", encoding: "base64" },
+  plain: {
+    topic: "events",
+    scheme: "hmac",
+    secret: SECRET,
+    header: "X-Sig",
+    encoding: "base64",
+    id_header: false,
+  },
 };
 
 /** How a request is signed. Standard Webhooks and GitHub have the id in a header. */

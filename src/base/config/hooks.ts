@@ -108,6 +108,10 @@ export function hooksOf(
   return tables.parse(json, HookSchema, HOOKS_MAX).flatMap(([name, hook]): Hook | Hook[] => {
     if (hook.scheme === "mailgun" && hook.id_header)
       return wrong(`hooks.${name}.id_header would let a token of mailgun be used twice`);
+    if (hook.scheme === "hmac" && hook.id === undefined && hook.id_header === undefined)
+      return wrong(
+        `hooks.${name} must say how a repeat is known: by id, a path in the body; by id_header; or by the body alone with id_header = false, which drops distinct events with equal bodies`,
+      );
     const isLenient = hook.scheme === "mailgun" || hook.scheme === "sendgrid";
     if (isLenient && hook.remember < 2 * hook.tolerance)
       return wrong(

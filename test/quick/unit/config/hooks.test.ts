@@ -46,6 +46,7 @@ test.each([
   [{ h: { ...HOOKS.github, scheme: "twilio", url: "host" } }, "hooks.h.url must be"],
   [{ h: { ...HOOKS.github, scheme: "meta" } }, "hooks.h.verify_token is missing"],
   [{ h: { ...HOOKS.github, scheme: "mailgun", id_header: "a" } }, "used twice"],
+  [{ h: { ...HOOKS.plain, id_header: undefined } }, "must say how a repeat is known"],
   [{ h: { ...HOOKS.github, scheme: "discord" } }, "takes public_key"],
   [{ h: { topic: "t", scheme: "sendgrid", public_key: SECRET } }, "hooks.h.public_key must be"],
 ])("a wrong hook is refused with its cause and without its secret (%#)", (hooks, cause) => {
@@ -55,6 +56,13 @@ test.each([
   expect(said).toContain(cause);
   expect(said).not.toContain(SECRET);
 });
+
+test.each([{ id: "$.id" }, { id_header: "X-Delivery" }, { id_header: false }])(
+  "an hmac hook knows its repeats by %j",
+  (choice) => {
+    expect(load({ h: { ...HOOKS.plain, id_header: undefined, ...choice } }).ok).toBe(true);
+  },
+);
 
 test("a short secret gets a warning, and only hooks take a share of the memory", () => {
   const [none, one] = [load({}), load({ h: { ...HOOKS.github, secret: "short" } })];

@@ -62,6 +62,7 @@ spec:
     metadata:
       labels: { app: ayder }
       annotations:
+        # The scrape job must send a token that reads all topics.
         prometheus.io/scrape: "true"
         prometheus.io/port: "1109"
         prometheus.io/path: /metrics_all

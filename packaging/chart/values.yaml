@@ -78,7 +78,8 @@ monitoring:
   alerts: false
   # A ConfigMap with the label that Grafana's sidecar looks for.
   dashboard: false
-  # One of `users`, with `read: ["*"]`. The metrics then need a token, and the PodMonitor sends that user's.
+  # One of `users`, with `read: ["*"]`, whose token the PodMonitor sends. With it, /metrics_ha needs a token too.
+  # Default: the chart adds such a user, pod-monitor, with a generated Secret.
   user: ""
   # The labels by which your Prometheus selects monitors and rules.
   labels: {}

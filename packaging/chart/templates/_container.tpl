@@ -38,7 +38,7 @@ volumeMounts:
   {{- if $tls }}
   - { name: tls, mountPath: /etc/ayder/tls, readOnly: true }
   {{- end }}
-  {{- if .Values.users }}
+  {{- if include "ayder.users" . | fromJson }}
   - { name: users, mountPath: /etc/ayder/users, readOnly: true }
   {{- end }}
   {{- range .Values.extraVolumeMounts }}

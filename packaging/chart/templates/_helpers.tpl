@@ -37,6 +37,20 @@ so a default that must not get lost is in the templates.
 {{- toJson $map }}
 {{- end }}
 
+{{/* The user whose token the PodMonitor sends; empty if there is none. */}}
+{{- define "ayder.scraper" -}}
+{{ .Values.monitoring.user | default (ternary "pod-monitor" "" (not (empty .Values.monitoring.podMonitor))) }}
+{{- end }}
+
+{{/* The users as JSON, with one for the PodMonitor unless the values define it. */}}
+{{- define "ayder.users" -}}
+{{- $users := deepCopy (.Values.users | default dict) }}
+{{- with include "ayder.scraper" . }}
+{{- if not (hasKey $users .) }}{{ $_ := set $users . (dict "read" (list "*")) }}{{ end }}
+{{- end }}
+{{- toJson $users }}
+{{- end }}
+
 {{/* What follows the name of a pod in its host name. It resolves in every namespace. */}}
 {{- define "ayder.domain" -}}
 {{ include "ayder.name" . }}-nodes.{{ .Release.Namespace }}.svc
@@ -77,7 +91,7 @@ RF_KAFKA_ADDR: "9092"
 RF_KAFKA_ADVERTISE: "$(POD_NAME).{{ $domain }}:9092"
 {{- $advertise := replace "{i}" "$(POD_INDEX)" .Values.outside.advertise }}
 RF_LISTENERS: {{ dict "outside" (dict "addr" "9094" "advertise" $advertise) | toJson | quote }}
-{{- with .Values.users }}
+{{- with include "ayder.users" . | fromJson }}
 {{- $users := dict }}
 {{- range $login, $user := . }}
 {{- $_ := set $users $login (set (omit $user "existingSecret") "secret_file" (printf "/etc/ayder/users/%s" $login)) }}

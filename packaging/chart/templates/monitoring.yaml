@@ -16,10 +16,10 @@ spec:
       # The alerts find the nodes by this label.
       relabelings:
         - { action: replace, targetLabel: app, replacement: ayder }
-      {{- with .Values.monitoring.user }}
+      {{- with include "ayder.scraper" . }}
       authorization:
         credentials:
-          name: {{ (get $.Values.users .).existingSecret | default (printf "%s-user-%s" $name .) | quote }}
+          name: {{ (get (include "ayder.users" $ | fromJson) .).existingSecret | default (printf "%s-user-%s" $name .) | quote }}
           key: secret
       {{- end }}
       {{- with .Values.tls.existingSecret }}

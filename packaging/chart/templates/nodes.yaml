@@ -122,7 +122,7 @@ spec:
         - name: tls
           secret: { secretName: {{ quote $tls }} }
         {{- end }}
-        {{- with .Values.users }}
+        {{- with include "ayder.users" . | fromJson }}
         - name: users
           projected:
             sources:

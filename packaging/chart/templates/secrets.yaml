@@ -3,7 +3,7 @@
 ---
 {{- include "ayder.secret" (dict "root" . "name" $name "keys" (list "tokens" "cluster-secret")) }}
 {{- end }}
-{{- range $login, $user := .Values.users }}
+{{- range $login, $user := include "ayder.users" . | fromJson }}
 {{- if not $user.existingSecret }}
 ---
 {{- include "ayder.secret" (dict "root" $ "name" (printf "%s-user-%s" $name $login) "keys" (list "secret")) }}

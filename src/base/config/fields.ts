@@ -109,7 +109,10 @@ export const countOrAuto = (maximum: number, description: string): Field<number 
   );
 
 /** A boolean setting: `1` or `0`, or a word for one of them. */
-export const onOff = (fallback: boolean, description: string): Field<boolean> =>
+export const onOff = <Fallback extends boolean | undefined>(
+  fallback: Fallback,
+  description: string,
+): Field<boolean | Fallback> =>
   field(
     v.pipe(
       v.string(),
@@ -119,7 +122,7 @@ export const onOff = (fallback: boolean, description: string): Field<boolean> =>
     ),
     description,
     { range: "0 or 1, also no or yes, false or true, off or on" },
-    fallback ? "1" : "0",
+    fallback === undefined ? undefined : `${Number(fallback)}`,
   );
 
 /** A switch that is off by default, and has the third value `always`. */

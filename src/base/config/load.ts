@@ -108,7 +108,9 @@ export interface Config {
   };
   /** Paths of the TLS certificate chain and its private key, for HTTPS. */
   readonly tls: { readonly certPath: string; readonly keyPath: string } | undefined;
+  /** Whether the node's metrics, which have names of topics and groups, need no token; and whether the cluster's need none. */
   readonly isMetricsOpen: boolean;
+  readonly isHaMetricsOpen: boolean;
   readonly isDocsOpen: boolean;
   readonly docsUrl: string;
   /** Whether the node stops when its standard input is closed. */
@@ -232,7 +234,8 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
       partitionBytesMax: settings.RF_ROCKET_PARTITION_BYTES,
     },
     tls: cert && key && { certPath: cert.path, keyPath: key.path },
-    isMetricsOpen: settings.RF_METRICS_OPEN,
+    isMetricsOpen: settings.RF_METRICS_OPEN ?? hasKnownToken,
+    isHaMetricsOpen: settings.RF_METRICS_OPEN ?? true,
     isDocsOpen: settings.RF_DOCS_OPEN,
     docsUrl: settings.RF_DOCS_URL,
     stopsWithInput: settings.RF_STOP_WITH_STDIN,

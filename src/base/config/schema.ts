@@ -108,7 +108,7 @@ export const ConfigSchema = v.object({
     "--data",
   ),
   RF_BEARER_TOKENS: tokenList(
-    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. The name of a scope, such as `read`, cannot be used as a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`, or that of RF_GENERATE_TOKEN. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
+    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. A token that follows such topics needs a scope too. The name of a scope, such as `read`, cannot be used as a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`, or that of RF_GENERATE_TOKEN. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
   ),
   RF_USERS: field(
     v.string(),
@@ -275,7 +275,10 @@ export const ConfigSchema = v.object({
   RF_TLS_KEY: optionalPath(
     "Private key of the HTTPS certificate, PEM, without a passphrase. Needs RF_TLS_CERT.",
   ),
-  RF_METRICS_OPEN: onOff(true, "`1`: `/metrics` needs no token."),
+  RF_METRICS_OPEN: onOff(
+    undefined,
+    "`1`: no metrics need a token, although they name topics, groups and queues. `0`: all need one. Default: `/metrics_ha` needs none, and `/metrics` and `/metrics_all` need one unless the token `dev` is valid.",
+  ),
   RF_DOCS_OPEN: onOff(
     true,
     "`1`: `/swagger`, `/openapi.json` and `/docs` need no token. The console's page never does.",

@@ -68,12 +68,20 @@ interface Written {
  */
 export function parseTokens(text: string): Result<readonly Token[], string> {
   const tokens: Token[] = [];
+  let isInTopics = false;
   for (const [i, written] of parts(text).entries()) {
     const place = `token ${i + 1}`;
     const token = parseToken(written);
     if (!token.ok) return fail(`${place} ${token.error}`);
     if (tokens.some(({ secret }) => secret === token.value.secret))
       return fail(`${place} is a duplicate`);
+    const { secret, scope, rate } = token.value;
+    const hasScope = written.words.length > (rate === undefined ? 1 : 2);
+    if (isInTopics && !hasScope && parseScope(`read=${secret.replace(EDGE_QUOTES, "")}`))
+      return fail(
+        `${place} follows the topics of a scope, and would have full access: join topics with +, as in token@read=orders+payments, or add @admin if it is a token`,
+      );
+    isInTopics = rate === undefined && (hasScope ? scope !== undefined : isInTopics);
     tokens.push(token.value);
   }
   return succeed(tokens);
@@ -107,12 +115,6 @@ export function tokenNotices(text: string, tokens: readonly Token[]): readonly C
   const warn = (event: string, message: string): void => {
     notices.push({ level: "warn", event, fields: { variable: "RF_BEARER_TOKENS", message } });
   };
-  const likeTopics = placesAfterTopics(text, tokens);
-  if (likeTopics.length > 0)
-    warn(
-      "token_after_topics",
-      `RF_BEARER_TOKENS has tokens with FULL ACCESS right after the topics of a scope. Their positions in the list: ${likeTopics.join(", ")}. If they are topics, join them with +, as in token@read=orders+payments. If they are tokens, add @admin to them`,
-    );
   if (hasQuotes(text))
     warn(
       "quoted_tokens",
@@ -130,19 +132,6 @@ export function tokenNotices(text: string, tokens: readonly Token[]): readonly C
 }
 
 const hasQuotes = (text: string): boolean => unquotedList(text) !== text.trim();
-
-/** The positions, from 1, of the tokens without a scope that could be meant as further topics of the scope before them. */
-function placesAfterTopics(text: string, tokens: readonly Token[]): readonly number[] {
-  const places: number[] = [];
-  let isInTopics = false;
-  for (const [i, { words }] of parts(text).entries()) {
-    const hasRate = tokens[i]?.rate !== undefined;
-    const hasScope = words.length > (hasRate ? 2 : 1);
-    if (isInTopics && !hasScope) places.push(i + 1);
-    isInTopics = !hasRate && (hasScope ? tokens[i]?.scope !== undefined : isInTopics);
-  }
-  return places;
-}
 
 /** Splits `RF_BEARER_TOKENS` into tokens. `:` separates both tokens and the numbers of a rate limit. */
 function parts(text: string): readonly Written[] {

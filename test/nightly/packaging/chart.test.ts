@@ -505,9 +505,15 @@ describe.if(hasTools("helm"))("the chart", () => {
     };
     await write("before", pods);
 
+    const scraper = "log-user-pod-monitor";
+    expect(JSON.stringify(find(parts, "PodMonitor"))).toContain(
+      `"credentials":{"name":"${scraper}"`,
+    );
+    expect((await ask(parts, pods[0], "/metrics_all", { tls, headers: {} }))?.status).toBe(401);
+    const headers = { authorization: `Bearer ${secretIn(parts, scraper, "secret")}` };
     const leader = await waitUntil("a node leads", async () => {
       for (const pod of pods) {
-        const metrics = await (await ask(parts, pod, "/metrics_all", { tls, headers: {} }))?.text();
+        const metrics = await (await ask(parts, pod, "/metrics_all", { tls, headers }))?.text();
         if (/^ramforge_ha_role\S* 0$/m.test(metrics ?? "")) return pod;
       }
       return undefined;

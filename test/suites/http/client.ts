@@ -16,7 +16,7 @@ export interface ContractServer {
 /** Settings of every server under test. */
 export const CONTRACT_SETTINGS = {
   RF_BEARER_TOKENS:
-    "dev,reader@read,writer@write,narrow@write=narrow.*,exact@read=exact,local@admin=narrow.*,slow@1:2:1000,daily@1000:1000:1",
+    "dev,reader@read,writer@write,narrow@write=narrow.*,exact@read=exact,local@admin=narrow.*,slow@admin@1:2:1000,daily@1000:1000:1",
   RF_HTTP_ADDR: "127.0.0.1:0",
   RF_LOG_LEVEL: "error",
 } as const;

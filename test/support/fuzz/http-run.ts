@@ -14,7 +14,7 @@ import { Wire } from "./wire.ts";
 
 /** Bearer tokens of the fuzzed node: `fuzz` may access only the fuzzer's topics, `whole` and `canary` may access everything. */
 export const FUZZ_SETTINGS: Readonly<Record<string, string>> = {
-  RF_BEARER_TOKENS: "fuzz@admin=fuzz.*,whole,canary",
+  RF_BEARER_TOKENS: "fuzz@admin=fuzz.*,whole@admin,canary",
   RF_HTTP_ADDR: "127.0.0.1:0",
   RF_IDEMPOTENCY_KEYS_MAX: "10000",
   // As long as the canary waits for `/ready`. The work of the main thread has a limit of its own.

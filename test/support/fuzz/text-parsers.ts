@@ -235,7 +235,7 @@ export const TEXT_TARGETS: readonly ParserTarget[] = [
   },
   {
     name: "tokens",
-    seeds: ["dev,a@read:b@write=x.*,c@10:20:30", "x@1e3:2:3"].map(bytesOf),
+    seeds: ["dev,a@read:b@write=x.*,c@admin@10:20:30", "x@1e3:2:3"].map(bytesOf),
     run: (bytes) => {
       parseTokens(textOf(bytes));
       return true;

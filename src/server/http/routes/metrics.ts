@@ -12,6 +12,8 @@ export const metricsRoutes = (services: HttpServices): readonly Route[] => {
   const serve = (
     doc: Pick<RouteDoc, "path" | "id" | "summary">,
     text: () => Promise<string>,
+    // A scrape without a token is refused whole: with a part of the series, it would succeed while its alerts stay silent.
+    isOpen = services.config.isMetricsOpen,
   ): Route =>
     guarded(
       services,
@@ -20,7 +22,7 @@ export const metricsRoutes = (services: HttpServices): readonly Route[] => {
         method: "GET",
         tag: "node",
         memory: "slight",
-        access: services.config.isMetricsOpen ? "open" : "read",
+        access: isOpen ? "open" : "read",
         isForWholeNode: true,
         reply: "text/plain",
       },
@@ -38,6 +40,7 @@ export const metricsRoutes = (services: HttpServices): readonly Route[] => {
         summary: "Show metrics of the cluster in Prometheus text format",
       },
       () => services.haMetricsText(),
+      services.config.isHaMetricsOpen,
     ),
     // `/metrics` does not get the cluster's series: a Prometheus that scrapes both paths would count them twice.
     serve(

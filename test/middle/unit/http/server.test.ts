@@ -285,6 +285,30 @@ test("a produce request with an idempotency key creates no topic if new topics a
   expect((await client.get("/broker/topics")).json.topics).toEqual([]);
 });
 
+test.each([
+  [{}, [401, 401, 200]],
+  [{ RF_METRICS_OPEN: "1" }, [200, 200, 200]],
+])("with own tokens and %j, a scraper without a token gets %j", async (env, statuses) => {
+  const token = "token-of-the-operator";
+  await using server = await startHttpNode({ RF_BEARER_TOKENS: token, ...env });
+  const headers = { authorization: `Bearer ${token}` };
+  await fetch(`${server.url}/broker/topics/payroll/produce`, {
+    method: "POST",
+    body: "1",
+    headers,
+  });
+
+  const replies = await Promise.all(
+    ["", "_all", "_ha"].map((end) => fetch(`${server.url}/metrics${end}`)),
+  );
+
+  expect(replies.map(({ status }) => status)).toEqual(statuses);
+  expect(await replies[2]?.text()).not.toContain("payroll");
+  expect(await (await fetch(`${server.url}/metrics`, { headers })).text()).toContain(
+    'topic="payroll"',
+  );
+});
+
 test("metrics and documentation require a token if this is configured", async () => {
   await using server = await startHttpNode({ RF_METRICS_OPEN: "0", RF_DOCS_OPEN: "0" });
   const status = async (path: string, token?: string) =>

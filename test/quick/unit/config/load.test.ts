@@ -53,6 +53,7 @@ test("without settings, a node listens on 127.0.0.1:1109 and accepts the token d
     createsTopics: true,
     rocket: { defaultMode: "sealed", bytesMax: 268_435_456, partitionBytesMax: 67_108_864 },
     isMetricsOpen: true,
+    isHaMetricsOpen: true,
     disk: "auto",
   });
   expect(Object.isFrozen(config)).toBe(true);

@@ -1,14 +1,14 @@
 // What the process finds around it: environment, files, memory and processors.
 
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { containerLimits } from "../base/config/mod.ts";
-import { lenientText } from "../base/lib/user-text.ts";
+import { readTextFile } from "../base/lib/user-text.ts";
 import { ownProgram } from "../tools/program/mod.ts";
 
 function readFile(path: string): string | undefined {
   try {
-    return lenientText(readFileSync(path));
+    return readTextFile(path);
   } catch {
     return undefined;
   }

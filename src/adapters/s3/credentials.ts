@@ -1,8 +1,7 @@
 // Gets the credentials of a bucket from the one source that the operator has named, and renews them. No error repeats them.
 
-import { readFile } from "node:fs/promises";
 import type { CredentialSource } from "../../base/config/mod.ts";
-import { lenientText } from "../../base/lib/user-text.ts";
+import { readTextFile } from "../../base/lib/user-text.ts";
 import { BucketError, type Failure } from "../../engine/bucket/mod.ts";
 import { nameOf, xmlOf } from "./xml.ts";
 
@@ -40,7 +39,7 @@ async function textOf(url: string, init: RequestInit = {}): Promise<string> {
   throw new BucketError("denied", said, code || `${reply.status}`);
 }
 
-const fileText = async (path: string): Promise<string> => lenientText(await readFile(path)).trim();
+const fileText = (path: string): string => readTextFile(path).trim();
 
 function issued(fields: Readonly<Record<string, unknown>>, lifeMs?: number): Issued {
   const {
@@ -96,21 +95,20 @@ async function ask(source: CredentialSource): Promise<Issued> {
         Infinity,
       );
     case "file":
-      return fromProfile(await fileText(source.path), source.profile);
+      return fromProfile(fileText(source.path), source.profile);
     case "web-identity": {
       const body = new URLSearchParams({
         Action: "AssumeRoleWithWebIdentity",
         Version: "2011-06-15",
         RoleArn: source.role,
         RoleSessionName: "ayder",
-        WebIdentityToken: await fileText(source.tokenPath),
+        WebIdentityToken: fileText(source.tokenPath),
       });
       const reply = xmlOf(await textOf(source.url, { method: "POST", body }));
       return issued(reply?.AssumeRoleWithWebIdentityResult?.Credentials ?? {});
     }
     case "container": {
-      const token =
-        source.tokenPath === undefined ? source.token : await fileText(source.tokenPath);
+      const token = source.tokenPath === undefined ? source.token : fileText(source.tokenPath);
       return fromJson(await textOf(source.url, { headers: token ? { authorization: token } : {} }));
     }
     case "instance": {

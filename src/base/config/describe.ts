@@ -8,7 +8,7 @@ Flags override environment variables, which override a TOML file (\`--config PAT
 In the file, write a name in lower case, with or without \`rf_\`: \`data_dir = "/var/lib/ayder"\`.
 Numbers are whole. Sizes may have a unit: KiB, MiB and GiB (steps of 1024), or kB, MB and GB (steps of 1000). So may durations: \`500ms\`, \`10s\`, \`1h30m\`, \`7d\`. In the file, both then need quotes.
 For 0 and 1, a switch also takes no and yes, false and true, or off and on.
-Words such as \`yes\` or \`debug\` take any letter case. The file and PEM files may be in UTF-8 or UTF-16, with any line ends.
+Words such as \`yes\` or \`debug\` take any letter case. The file and PEM files must be in UTF-8, or in UTF-16 with a byte order mark, and may have any line ends.
 The node drops quotes, spaces and line ends around a value. It keeps them, and warns, in \`RF_HA_SECRET\` and in the path of a directory or file that exists under exactly that name. A token in quotes is valid with and without them.
 The node checks all settings at start and reports all problems at once.
 For an unknown \`RF_\` variable it logs a warning with the most similar known name.

@@ -26,7 +26,7 @@ export {
 } from "./memory-plan.ts";
 export { keysIn, type OidcConfig } from "./oidc.ts";
 export { reachNotice } from "./peer-reach.ts";
-export { cleanPem, readPem } from "./pem.ts";
+export { readPem } from "./pem.ts";
 export { FRESH_BYTES, poolSizeOf } from "./pool-size.ts";
 export { Renewal } from "./renewal.ts";
 export type { ConfigInput } from "./sources.ts";

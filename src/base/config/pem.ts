@@ -1,7 +1,6 @@
 // Reads PEM files as people save and paste them.
 
-import { readFileSync } from "node:fs";
-import { bareValue, lenientText, withLineFeeds } from "../lib/user-text.ts";
+import { bareValue, readTextFile, withLineFeeds } from "../lib/user-text.ts";
 
 /** A PEM text as OpenSSL needs it: without byte order marks, quotes and indentation, and with line feeds. */
 export function cleanPem(text: string): string {
@@ -10,4 +9,4 @@ export function cleanPem(text: string): string {
 }
 
 /** Reads a PEM file in UTF-8 or UTF-16. Throws when the file cannot be read. */
-export const readPem = (path: string): string => cleanPem(lenientText(readFileSync(path)));
+export const readPem = (path: string): string => cleanPem(readTextFile(path));

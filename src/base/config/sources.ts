@@ -1,7 +1,7 @@
 // Collects settings as text from flags, environment variables and a TOML file, and reports unknown names.
 
 import { nearestOf } from "../lib/nearest.ts";
-import { bareValue, whyGarbled } from "../lib/user-text.ts";
+import { bareValue, UNICODE } from "../lib/user-text.ts";
 import { parseAddress } from "./fields.ts";
 import type { ConfigNotice, Findings } from "./findings.ts";
 import { ConfigSchema, VARIABLES, type Variable } from "./schema.ts";
@@ -146,7 +146,7 @@ function readToml(path: string, { readFile, exists }: ConfigInput, found: Source
     found.problems.push({
       variable: "--config",
       value: path,
-      range: "a path to a readable TOML file",
+      range: `a path to a readable TOML file in ${UNICODE}`,
     });
     return values;
   }
@@ -156,8 +156,6 @@ function readToml(path: string, { readFile, exists }: ConfigInput, found: Source
     found.problems.push({ variable: "--config", value: path, range });
     return values;
   }
-  const garbled = whyGarbled(content);
-  if (garbled !== undefined) found.notices.push(misread(`${path} ${garbled}`));
   for (const [key, value] of Object.entries(table.value)) {
     const upper = key.toUpperCase();
     const variable = upper === "PORT" || upper.startsWith("RF_") ? upper : `RF_${upper}`;

@@ -1,7 +1,7 @@
 // Reads the settings that are tables by name, such as `[users.NAME]`, and the secrets in them. No problem shows a value.
 
 import * as v from "valibot";
-import { bareValue } from "../lib/user-text.ts";
+import { bareValue, UNICODE } from "../lib/user-text.ts";
 import type { Findings } from "./findings.ts";
 
 /** The name of a table, which is also that of a topic. */
@@ -78,7 +78,7 @@ export class Tables {
     if (contents.length === table.secret_file.length)
       return [...table.secret, ...contents.map((content) => bareValue(content))];
     // The path is not shown: it may be a secret in the wrong place.
-    this.wrong(`${this.#section}.${name}.secret_file must be a readable file`);
+    this.wrong(`${this.#section}.${name}.secret_file must be a readable file in ${UNICODE}`);
     return undefined;
   }
 }

@@ -3,7 +3,7 @@
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
-import { whyGarbled } from "../lib/user-text.ts";
+import { UNICODE } from "../lib/user-text.ts";
 import type { ConfigProblem } from "./findings.ts";
 import { cleanPem } from "./pem.ts";
 import type { Variable } from "./schema.ts";
@@ -36,15 +36,13 @@ export function tlsProblems(
     const { variable, path } = file;
     const text = readFile(path);
     if (text === undefined) {
-      problems.push({ variable, value: path, range: "a path to a readable file" });
+      problems.push({ variable, value: path, range: `a path to a readable file in ${UNICODE}` });
       return undefined;
     }
     try {
       return parse(cleanPem(text));
     } catch (error) {
-      const garbled = whyGarbled(text);
-      const why = garbled === undefined ? whyOf(error) : `it ${garbled}`;
-      problems.push({ variable, value: path, range: `a file with ${what} (${why})` });
+      problems.push({ variable, value: path, range: `a file with ${what} (${whyOf(error)})` });
       return undefined;
     }
   };

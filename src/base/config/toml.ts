@@ -2,7 +2,6 @@
 
 import { TOML } from "bun";
 import { fail, type Result, succeed } from "../lib/result.ts";
-import { whyGarbled } from "../lib/user-text.ts";
 
 /** The top-level keys of a TOML text with their values, or why the text is not TOML. */
 export function parseToml(content: string): Result<Record<string, unknown>, string> {
@@ -10,7 +9,6 @@ export function parseToml(content: string): Result<Record<string, unknown>, stri
   const text = content.replace(/\r(?!\n)/g, "\n");
   const parsed = attempt(text);
   if (parsed.ok) return parsed;
-  if (text.includes("\0")) return fail(`it ${whyGarbled(text)}`);
   const reason = parsed.error.replace(/^TOML Parse error: /, "").replace(/: ".*/s, "");
   return fail(`line ${lineOf(text, parsed.error)}: ${reason}${hintFor(reason)}`);
 }

@@ -1,8 +1,8 @@
 // The token of a command: a fixed one, or that of a file which another program renews.
 
-import { readFileSync } from "node:fs";
 import { attempt } from "../../adapters/io/mod.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
+import { readTextFile } from "../../base/lib/user-text.ts";
 
 /** A function gives the newest token. */
 export type Token = string | (() => string);
@@ -19,7 +19,7 @@ const ONE_LINE = /^[ -~]+$/;
 export function tokenOf({ token, "token-file": path }: TokenValues): Token {
   if (path === undefined) return token;
   const read = (): string => {
-    const text = attempt(`read ${path}`, () => readFileSync(path, "utf8")).trim();
+    const text = attempt(`read ${path}`, () => readTextFile(path)).trim();
     if (ONE_LINE.test(text)) return text;
     throw new FatalError("data_unusable", `Cannot use ${path}: a token is one line of ASCII`);
   };

@@ -57,7 +57,7 @@ test("a killed import continues, also with --again, and refuses to mix two versi
   await interrupt();
   expect((await runCommand([...args, "--text", "id"])).err).toContain("the options have changed");
   await Bun.write(file, csvOf(ROWS).replace("u0", "other"));
-  expect((await runCommand(args)).err).toContain("the file has changed");
+  expect((await runCommand(args)).err).toContain("the file or the options have changed");
   await Bun.write(file, csvOf(ROWS));
   expect((await runCommand(args)).code).toBe(0);
   expect(JSON.parse((await runCommand(args)).out)).toMatchObject({
@@ -183,26 +183,7 @@ test.each([true, false])(
     const body = JSON.stringify({ ...JSON.parse(atob(value)), cells_digest: undefined });
     if (!hasCells) expect((await fetch(mark, { method: "POST", headers, body })).ok).toBe(true);
     expect(await run("a,b\n1,\n2,\n3b,5\n")).toBe(1);
-    expect(await run("a,c\n1,\n2,\n3b,5\n4,6\n")).toBe(4);
+    await Bun.write(file, "a,c\n1,\n2,\n3b,5\n4,6\n");
+    expect((await runCommand(["import", "t", file, "--url", node.url])).err).toContain("--again");
   },
 );
-
-test("a no on a terminal stores nothing, and only a topic without other records is to be deleted", async () => {
-  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
-  const file = join(testDirectory(), "rows.csv");
-  await Bun.write(file, "Owner:;Club;\n\nday;amount;text\n2024-03-02;12;a\n2024-03-03;7;b\n");
-  const args = ["import", "t", file, "--url", node.url];
-  const child = Bun.spawn([...program, ...args], {
-    terminal: {
-      data: (terminal, bytes) => Buffer.from(bytes).includes("[Y/n]") && terminal.write("n\n"),
-    },
-  });
-  expect([await child.exited, await countOf(node.url)]).toEqual([1, 0]);
-  child.terminal?.close();
-  for (const more of [[], ["--header-line", "3"]])
-    expect((await runCommand([...args, ...more])).err).toContain(
-      `ayder topics delete --url '${node.url}' t`,
-    );
-  await piped("other\n", ["produce", "t", "--url", node.url]);
-  expect((await runCommand(args)).err).toContain("import into a new topic");
-});

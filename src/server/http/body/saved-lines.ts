@@ -13,7 +13,7 @@ import {
   mayNeedJoining,
   trimmed,
 } from "../../../base/lib/saved-json.ts";
-import { asUtf8, startOf, whyNotUtf8 } from "../../../base/lib/user-text.ts";
+import { asUtf8, startOf } from "../../../base/lib/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 
 const [NEWLINE, RETURN, DASH] = [10, 13, 45];
@@ -53,7 +53,7 @@ export function cleanLines(bytes: Uint8Array, headers: Headers): Result<CleanLin
   if (!decoded.ok) return decoded;
   const { buffer, byteOffset, length } = decoded.value;
   const body = Buffer.from(buffer, byteOffset, length);
-  const warnings = isUtf8(body) ? [] : [`The body ${whyNotUtf8(body)}. It was stored as it is`];
+  const warnings = isUtf8(body) ? [] : ["The body is not UTF-8, and was stored as it is"];
   if (!body.includes(NEWLINE) && body.includes(RETURN))
     for (let at = 0; at < length; at++) if (body[at] === RETURN) body[at] = NEWLINE;
 
@@ -84,15 +84,11 @@ const jsonInText = (line: number): string =>
 const brokenJson = (line: number): string =>
   `The body looks like pretty-printed JSON, but is not valid in line ${line}, so each line was stored as a record. Send one record per line`;
 
-/** A body without its byte order mark, and converted from UTF-16. Bytes that only resemble UTF-16 stay as they are. */
+/** A body without its byte order mark, and converted from the UTF-16 that the mark names. Other bytes stay as they are. */
 export function savedText(bytes: Uint8Array, headers: Headers): Result<Uint8Array, Refusal> {
   if (bytes[0] === DASH && /^\s*multipart\//i.test(headers.get("content-type") ?? ""))
     return fail(MULTIPART);
   const { encoding, markBytes } = startOf(bytes);
   if (encoding === "utf-8") return succeed(markBytes === 0 ? bytes : bytes.subarray(markBytes));
-  const utf8 = asUtf8(bytes);
-  if (utf8.ok) return utf8;
-  return markBytes === 0
-    ? succeed(bytes)
-    : fail(refuse("invalid_parameter", `Request body ${utf8.error}`, { parameter: "body" }));
+  return succeed(asUtf8(bytes) ?? bytes);
 }

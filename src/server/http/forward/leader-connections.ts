@@ -14,9 +14,8 @@ import {
   rootCertificates,
 } from "node:tls";
 import type { Socket } from "bun";
-import { cleanPem } from "../../../base/config/mod.ts";
+import { readPem } from "../../../base/config/mod.ts";
 import { Http1Reply } from "../../../base/lib/http1-reply.ts";
-import { lenientText } from "../../../base/lib/user-text.ts";
 import type { HttpWay } from "../../../base/model/cluster.ts";
 import { LeaderExchange, type LeaderRequest, type Line } from "./leader-exchange.ts";
 
@@ -250,10 +249,7 @@ export class LeaderConnections {
 
   async #trusted(): Promise<string[]> {
     if (performance.now() - this.#readAtMs > AUTHORITY_MS) {
-      const own =
-        this.#caPath === undefined
-          ? []
-          : [cleanPem(lenientText(await Bun.file(this.#caPath).bytes()))];
+      const own = this.#caPath === undefined ? [] : [readPem(this.#caPath)];
       this.#authorities = [...own, ...rootCertificates, ...getCACertificates("extra")];
       this.#readAtMs = performance.now();
     }

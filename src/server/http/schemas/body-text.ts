@@ -3,17 +3,26 @@
 import { relieveMemory } from "../../../base/lib/collector.ts";
 import { type JsonShape, measureJson } from "../../../base/lib/json-shape.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { asUtf8 } from "../../../base/lib/user-text.ts";
+import { asUtf8, encodingNamed, UNICODE } from "../../../base/lib/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 
 /** How much of a body, a name or a parser's message a reply shows. */
 const CHARS_MAX = 64;
 const REPEATED_MAX = 20;
 
-/** The text of a body in UTF-8, without a byte order mark. */
-export function bodyAsUtf8(saved: Uint8Array): Result<Uint8Array, Refusal> {
-  const utf8 = asUtf8(saved);
-  return utf8.ok ? utf8 : fail(refuse("invalid_json", `Request body ${utf8.error}`));
+const NOT_TEXT = refuse(
+  "invalid_json",
+  `Request body is not valid text: send ${UNICODE}, or name its charset in Content-Type`,
+);
+
+/** The text of a body in UTF-8, without a byte order mark. A charset that no decoder knows counts as none. */
+export function bodyAsUtf8(
+  saved: Uint8Array,
+  contentType?: string | null,
+): Result<Uint8Array, Refusal> {
+  const label = contentType && /;\s*charset="?([^\s";]+)/i.exec(contentType)?.[1];
+  const utf8 = asUtf8(saved, label ? encodingNamed(label) : undefined);
+  return utf8 === undefined ? fail(NOT_TEXT) : succeed(utf8);
 }
 
 const decoder = new TextDecoder();
@@ -53,8 +62,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 export function repeatedMembers(bytes: Uint8Array): string[] {
   const seen = new Set<string>();
   const repeated = new Set<string>();
-  const utf8 = asUtf8(bytes);
-  const body = utf8.ok ? utf8.value : bytes;
+  const body = asUtf8(bytes) ?? bytes;
   measureJson(body, 0, ANY_SHAPE, (depth, start, end, after) => {
     if (depth !== 1 || repeated.size === REPEATED_MAX) return after;
     const name = decoder.decode(body.subarray(start + 1, Math.min(end - 1, start + CHARS_MAX)));

@@ -90,7 +90,7 @@ export const CLIENT_COMMANDS = {
   produce: {
     summary: "Write records to a topic: one per line of standard input.",
     details:
-      "A topic that does not exist is created. The records of one partition keep their order. The command retries a request that gets no reply, and no record is stored twice. A line that is a JSON string is stored as its text. The input may be compressed, in UTF-16, or pretty-printed JSON; an array on several lines gives a record per item. For CSV and large arrays use `ayder import`.",
+      "A topic that does not exist is created. The records of one partition keep their order. The command retries a request that gets no reply, and no record is stored twice. A line that is a JSON string is stored as its text. The input may be compressed, in UTF-16 with a byte order mark, or pretty-printed JSON; an array on several lines gives a record per item. For CSV and large arrays use `ayder import`.",
     arguments: [TOPIC],
     options: {
       key: { summary: "The key of all records.", value: "KEY" },
@@ -110,7 +110,7 @@ export const CLIENT_COMMANDS = {
   import: {
     summary: "Load CSV, TSV and JSON files into a topic: one JSON object per row.",
     details:
-      "The command checks all rows before it stores one. Run again, it stores only the rows that are missing. It detects the format, the separator, the header, the encoding, gzip and zstd. A column becomes numbers only if none of its values changes by that.",
+      "The command checks all rows before it stores one. Run again, it stores only the rows that are missing. It detects the format, the separator, the header, gzip and zstd. If a file can be read in two ways, it stores nothing, and names the option that decides. A column becomes numbers only if none of its values changes by that.",
     arguments: [
       TOPIC,
       { name: "file", summary: "The files; - is standard input.", isList: true, completes: "file" },
@@ -127,13 +127,19 @@ export const CLIENT_COMMANDS = {
           "The list in a JSON document whose items are the rows, like features or data.rows.",
         value: "PATH",
       },
-      again: { summary: "Store all rows, even if the file has been imported before." },
-      format: {
-        summary: "The format of the files.",
-        value: "FORMAT",
-        choices: ["csv", "tsv", "json"],
+      again: {
+        summary: "Store all rows, even if the file or an earlier version of it has been imported.",
       },
-      encoding: { summary: "The encoding of the files, like windows-1250.", value: "NAME" },
+      format: {
+        summary: "The format of the files. In ndjson, even a single object with a list is one row.",
+        value: "FORMAT",
+        choices: ["csv", "tsv", "json", "ndjson"],
+      },
+      encoding: {
+        summary:
+          "The encoding of files that have no byte order mark and are not UTF-8, like windows-1250.",
+        value: "NAME",
+      },
       separator: { summary: "The character between cells, or tab.", value: "CHAR" },
       "header-line": {
         summary: "The line with the names of the columns. The lines above it are left out.",
@@ -169,7 +175,9 @@ export const CLIENT_COMMANDS = {
       },
       "short-rows": { summary: "Fill rows that have too few cells with null." },
       "keep-headers": { summary: "Store rows that repeat the header." },
+      "keep-total": { summary: "Store a last row that looks like a total." },
       "no-trim": { summary: "Keep the spaces around cells, even if the header has such." },
+      quotes: { summary: "Read a quoted cell as one, even if it looks like several rows." },
       "no-quotes": { summary: "Read quotes in a table as ordinary characters." },
       ...CLIENT_OPTIONS,
     },
@@ -182,7 +190,7 @@ export const CLIENT_COMMANDS = {
     summary:
       "Store the records and keys that ayder repair has saved, or an export of a data directory.",
     details:
-      "The command checks all lines before it stores one. Run again, it stores only the lines that are missing: the namespace ayder-reload has the progress of each file. Records keep their topic, partition, key, headers and value, and get new offsets. Their event time, or else their old timestamp, becomes the event time, unless the topic refuses it. Missing topics and partitions are created, and the max.message.bytes of a topic that refuses a large record is lifted. Keys overwrite their current values, and those that have expired are deleted.",
+      "The command checks all lines before it stores one. Run again, it stores only the lines that are missing: the namespace ayder-reload has the progress of each file. Records keep their topic, partition, key, headers and value, and get new offsets. Their event time, or else their old timestamp, becomes the event time, unless the topic refuses it. Missing topics and partitions are created, with the partitioner of their source, and the max.message.bytes of a topic that refuses a large record is lifted. Keys overwrite their current values, and those that have expired are deleted.",
     arguments: [
       { name: "file", summary: "The file of JSON lines; - is standard input.", completes: "file" },
     ],

@@ -2,6 +2,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
+import { encodingNamed } from "../../../base/lib/user-text.ts";
 import { isName, NAME_RULE } from "../../../engine/topics/mod.ts";
 import { type Plan, printOutcome, type Session, sendForJson } from "../client/plan.ts";
 import type { Ask } from "../connection.ts";
@@ -11,7 +12,6 @@ import { BadInput, shown } from "./bad-input.ts";
 import type { Decimal } from "./csv-column.ts";
 import type { TableOptions } from "./csv-rows.ts";
 import { Destination, type Topic } from "./destination.ts";
-import { confirmGuesses, wayBack } from "./guesses.ts";
 import { jsonRows } from "./json-rows.ts";
 import { type Load, noProgress, progressIn, storedRowsOf, storeRows } from "./load.ts";
 import { Reporter } from "./reporter.ts";
@@ -37,6 +37,8 @@ const TABLE_OPTIONS = [
   "keep-headers",
   "no-trim",
   "no-quotes",
+  "quotes",
+  "keep-total",
 ];
 
 /** A file whose rows have been checked. */
@@ -78,7 +80,7 @@ export function importFiles(given: Given<"import">): Plan {
         if (twin === undefined) files.push(file);
         else reporter.note(`The file is left out: it is the same as ${twin.reporter.name}`);
       }
-      noteMixedTypes(files);
+      checkTypes(files);
       if (values["dry-run"]) {
         if (!isName(topic))
           throw new NodeUnavailable(`${shown(topic)}: the name of a topic ${NAME_RULE}`, false);
@@ -99,10 +101,14 @@ function tableOptionsOf(values: Values): TableOptions {
   const separator = /^(tab|\\t)$/i.test(typed ?? "") ? "\t" : typed;
   if (separator !== undefined && !/^[^"\r\n\ufeff]$/.test(separator))
     throw new BadInput(`--separator ${typed}: must be one character, or tab`);
+  if (values.quotes && values["no-quotes"])
+    throw new BadInput("Give either --quotes or --no-quotes");
   const listOf = (text: string | undefined) => text?.split(",").map((name) => name.trim());
   return {
     separator,
     hasQuotes: !values["no-quotes"],
+    trustsQuotes: values.quotes,
+    keepsTotal: values["keep-total"],
     headerLine: values["header-line"],
     names: listOf(values.columns),
     decimal: values.decimal as Decimal | undefined,
@@ -118,13 +124,11 @@ function tableOptionsOf(values: Values): TableOptions {
 }
 
 function encodingOf(label: string | undefined): string | undefined {
-  try {
-    return label === undefined ? undefined : new TextDecoder(label as "utf-8").encoding;
-  } catch {
-    throw new BadInput(
-      `--encoding ${label}: must be an encoding like utf-8, windows-1252 or shift_jis`,
-    );
-  }
+  const encoding = label === undefined ? undefined : encodingNamed(label);
+  if (label === undefined || encoding !== undefined) return encoding;
+  throw new BadInput(
+    `--encoding ${label}: must be an encoding like utf-8, windows-1252 or shift_jis`,
+  );
 }
 
 /** Detects the format of a file, and checks all its rows. */
@@ -145,13 +149,14 @@ async function rowsOf(
   const isJson =
     format === undefined
       ? looksLikeJson && !/\.[ct]sv$/i.test(source.path ?? "")
-      : format === "json";
+      : format.endsWith("json");
+  const isLines = format === "ndjson" || /\.(ndjson|jsonl)(\.\w+)?$/i.test(source.path ?? "");
   for (const option of isJson ? TABLE_OPTIONS : ["items"])
     if (named.has(option))
       listener.note(`--${option} is ignored: the file is read as ${isJson ? "JSON" : "a table"}`);
   // Only a table loads the CSV parser.
   const rows = isJson
-    ? await jsonRows(source, { key, items }, listener)
+    ? await jsonRows(source, { key, items, isLines }, listener)
     : await (await import("./csv-rows.ts")).csvRows(source, head, table, listener);
   if (rows.count === 0) listener.note("The file has no rows");
   else if (rows.keyless === rows.count) throw new BadInput(`--key ${key}: no row has this field`);
@@ -159,16 +164,18 @@ async function rowsOf(
   return rows;
 }
 
-/** Notes each column that has another type than in the first file with that column. */
-function noteMixedTypes(files: readonly Checked[]): void {
+/** Throws `FatalError` if a column has another type than in the first file with that column. */
+function checkTypes(files: readonly Checked[]): void {
   const firsts = new Map<string, { readonly type: string; readonly file: string }>();
   for (const { rows, reporter } of files.filter((file) => file.rows.count > 0))
     for (const [name, type] of Object.entries(rows.details.columns ?? {})) {
       const first = firsts.getOrInsert(name, { type, file: reporter.name });
       if (first.type !== type)
-        reporter.note(
-          `The column ${shown(name)} has the type ${type}, but ${first.type} in ${first.file}; --number or --text decides for all files`,
-          "uncertain",
+        throw reporter.failure(
+          new BadInput(
+            `The column ${shown(name)} has the type ${type}, but ${first.type} in ${first.file}: --number or --text decides for all files`,
+          ),
+          NOTHING_STORED,
         );
     }
 }
@@ -297,17 +304,10 @@ async function store(
   given: Given<"import">,
 ): Promise<void> {
   const [name = ""] = given.words;
-  const isUncertain = ({ reporter }: Checked): boolean => reporter.isUncertain;
-  // A no leaves no topic behind, and nobody is asked about rows that are stored already.
-  const asksFirst = files.some(isUncertain) && (await destination.find()) === undefined;
-  let isConfirmed = asksFirst && (await confirmGuesses());
   const topic = await destination.open(() => {
     if (!session.isJson) session.output.complain(`Created the topic ${name}`);
   });
   const { loads, startsOver } = await compare(destination, files, topic, given.values);
-  if (!asksFirst && loads.some((load) => isUncertain(load) && load.skipped < load.rows.count))
-    isConfirmed = await confirmGuesses();
-  let [latest, own] = [topic, 0];
   if (startsOver)
     for (const load of loads)
       await destination.store([], () => undefined, load.marks, noProgress(load));
@@ -327,10 +327,7 @@ async function store(
         "check_failed",
         `${reporter.name}: The topic ${name} was deleted during the import\nA new topic of that name may have some of the rows: delete it before you run the command again`,
       );
-    latest = found;
-    // Other options may have made another number of rows of the same file.
-    own += stored > 0 ? rows.count : (progressIn(load.marks[0], topic)?.stored ?? skipped);
-    const cure = stored === 0 && !reporter.isUncertain ? "; --again stores them once more" : "";
+    const cure = stored === 0 ? "; --again stores them once more" : "";
     const before = skipped === 0 ? "" : `, ${skipped} were there already${cure}`;
     printOutcome(
       session,
@@ -345,6 +342,4 @@ async function store(
       `${reporter.name}: ${stored} rows stored in ${name}${before}`,
     );
   }
-  if (!isConfirmed && own > 0 && files.some(isUncertain))
-    session.output.complain(wayBack(latest, own, given));
 }

@@ -3,7 +3,6 @@
 import Papa from "papaparse";
 import { BadInput, shown } from "./bad-input.ts";
 import { ROW_CHARS_MAX } from "./rows.ts";
-import type { Listener } from "./source.ts";
 import { lineFeedsIn } from "./text-stream.ts";
 
 /** A row of a table, and the line in which it starts. */
@@ -98,8 +97,8 @@ function usualOf(numbers: readonly number[]): { readonly value: number; readonly
   return groups.sort((a, b) => b.count - a.count || b.value - a.value)[0] ?? { value: 0, count: 0 };
 }
 
-/** The separator that a `sep=` line names, or else the one that gives the most rows of one width. */
-export function separatorOf(head: string, hasQuotes: boolean, note: Listener["note"]): string {
+/** The separator that a `sep=` line names, or else the one that gives the most rows of one width. Throws `BadInput` for a tie. */
+export function separatorOf(head: string, hasQuotes: boolean): string {
   const named = SEPARATOR_LINE.exec(head)?.[1];
   if (named !== undefined) return named;
   const tried = SEPARATORS.map((separator) => {
@@ -111,9 +110,8 @@ export function separatorOf(head: string, hasQuotes: boolean, note: Listener["no
   });
   const [best, next] = tried.sort((a, b) => b.count - a.count || b.width - a.width);
   if (best !== undefined && best.count > 0 && next?.count === best.count)
-    note(
-      `The cells are split at ${shown(best.separator)}, but ${shown(next.separator)} fits as well; --separator decides`,
-      "uncertain",
+    throw new BadInput(
+      `Both ${shown(best.separator)} and ${shown(next.separator)} fit between the cells: --separator decides`,
     );
   return best !== undefined && best.count > 0 ? best.separator : ",";
 }
@@ -137,11 +135,20 @@ function valuesBelow(sample: readonly Cells[], at: number): number {
   }, 0);
 }
 
+/** Whether a cell of the header is a value, an address, or a text that a row below has in the same column. */
+function isData(cell: string, column: number, header: Cells, sample: readonly Cells[]): boolean {
+  if (isValue(cell) || /^\s*(\S+@\S+\.\w+|https?:\/\/\S+)\s*$/.test(cell)) return true;
+  // Files that were joined repeat the whole header, perhaps after a byte order mark.
+  const isOther = ({ cells, line }: Cells): boolean =>
+    line > header.line && cells.some((one, at) => one.trim() !== header.cells[at]?.trim());
+  return isTelling(cell) && sample.some((row) => row.cells[column] === cell && isOther(row));
+}
+
 /**
- * The row with the names of the columns: the first one that is no title. A lower row that looks like names may be
- * data, so it only gets a note. Throws `BadInput` if the row looks like data.
+ * The row with the names of the columns: the first one that is no title. Throws `BadInput` if that row looks
+ * like data, or a lower one like names.
  */
-export function headerOf(sample: readonly Cells[], note: Listener["note"]): Cells | undefined {
+export function headerOf(sample: readonly Cells[]): Cells | undefined {
   const width = usualOf(sample.map(widthOf)).value;
   const isTitle = (row: Cells): boolean => {
     const used = widthOf(row);
@@ -153,21 +160,21 @@ export function headerOf(sample: readonly Cells[], note: Listener["note"]): Cell
     .findIndex((_, i) => i >= first && valuesBelow(sample, i) > 0);
   const [header, lower] = [sample[first], at > first ? sample[at] : undefined];
   if (header === undefined) return undefined;
-  const value = header.cells.find(isValue);
+  const value = header.cells.find((cell, column) => isData(cell, column, header, sample));
   if (value !== undefined)
     throw new BadInput(
       `has ${shown(value)} as the name of a column: give the line of the names, like --header-line ${(lower ?? header).line}, or the names with --columns`,
       header.line,
     );
-  const advise = ({ line }: Cells, sign: string): void =>
-    note(
-      `Line ${line} ${sign}; if it has the names of the columns, give --header-line ${line}`,
-      "uncertain",
+  const doubt = ({ line }: Cells, sign: string): BadInput =>
+    new BadInput(
+      `${sign}: give the line with the names of the columns, --header-line ${line} or --header-line ${header.line}`,
+      line,
     );
   const wider = sample.slice(first).find((row) => widthOf(row) >= width);
   if (lower !== undefined && valuesBelow(sample, at) > 1)
-    advise(lower, "has text above a column of numbers");
-  else if (wider !== undefined && wider.line > header.line + 1 && !wider.cells.some(isValue))
-    advise(wider, "is the first as wide as the table");
+    throw doubt(lower, "has text above a column of numbers");
+  if (wider !== undefined && wider.line > header.line + 1 && !wider.cells.some(isValue))
+    throw doubt(wider, "is the first as wide as the table");
   return header;
 }

@@ -72,11 +72,11 @@ interface Example {
 
 const describeExample = ({ cell, line }: Example): string => `line ${line} has ${shown(cell)}`;
 const DECIDES = "--decimal point or --decimal comma decides";
-/** Part of the remark on a column that can only be text, which leaves nothing to decide. */
-export const NO_CURE = "no option makes a number of that";
 
 /** One column of a table. It sees all its values, is settled by them alone, and then writes them. */
 export class Column {
+  /** Whether `settle` has found a cell with two meanings, such as `1.234` or `NA`. A cell like `007` or `$7` is simply text. */
+  isDoubtful = false;
   readonly #name: string;
   readonly #reading: Reading;
   /** Counts of the values that are not empty, of those that look like a number, and like a missing one. */
@@ -175,21 +175,29 @@ export class Column {
       uncertainty = obstacle
         ? `${describeExample(obstacle)}; ${this.#cureOf(obstacle.cell)}`
         : `${describeExample(point)}, and ${describeExample(comma)}; ${DECIDES}`;
+      this.isDoubtful = obstacle === undefined || this.#marks.has(obstacle.cell);
     } else if (given === undefined) {
       if (this.#ambiguous && !this.#hasClearFraction && !signs.usual.includes(decimal))
         uncertainty = `${describeExample(this.#ambiguous)}, a fraction or thousands; ${DECIDES}`;
       else if (point !== undefined && !signs.possible.includes(decimal))
         uncertainty = `${describeExample(point)}, a fraction or a list; --decimal comma makes numbers of it`;
+      this.isDoubtful = uncertainty !== undefined;
     }
     const [one, other] = this.#currencies.values();
-    if (one && other)
+    if (one && other && !this.isDoubtful)
       uncertainty = `${describeExample(one)}, and ${describeExample(other)}, another currency`;
     if (uncertainty !== undefined && isNumbers)
       throw new BadInput(`--number ${this.#name}: ${uncertainty}`);
-    if (uncertainty !== undefined) return `stays text: ${uncertainty}; --text confirms text`;
+    if (this.isDoubtful)
+      return `may hold numbers or text: ${uncertainty}; ${this.#option("text")} keeps the cells as they are`;
+    if (uncertainty !== undefined) return `stays text: ${uncertainty}`;
     this.#decimal = decimal;
     if (given !== undefined || point === undefined) return undefined;
     return `is read with decimal commas: ${describeExample(point)}; --decimal comma confirms that, and --text keeps it`;
+  }
+
+  #option(name: string): string {
+    return `--${name}${this.#name.startsWith("-") ? "=" : " "}${typedWord(this.#name)}`;
   }
 
   /** The option that gets a column of numbers past a cell. */
@@ -198,9 +206,9 @@ export class Column {
       return `${Array.from(this.#marks, (mark) => nullOption(this.#name, mark)).join(" ")} makes null of such cells, if they stand for no value`;
     const { decimal: given } = this.#reading;
     const signs = given === undefined ? (["point", "comma"] as const) : [given];
-    const number = `--number${this.#name.startsWith("-") ? "=" : " "}${typedWord(this.#name)}`;
+    const number = this.#option("number");
     const sign = signs.find((decimal) => numberOf(cell, decimal, { decimal, isNumbers: true }));
-    if (sign === undefined) return NO_CURE;
+    if (sign === undefined) return "no option makes a number of that";
     if (signs.some((one) => numberOf(cell, one, { decimal: given, isNumbers: true })))
       return `${number} makes numbers of it`;
     return `${CURRENCY.test(cell) ? `${number} ` : ""}--decimal ${sign} reads its thousands`;

@@ -3,7 +3,7 @@
 import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import { type Cells, cellsOf, type Dialect, headerOf, sampleOf, separatorOf } from "./csv-cells.ts";
-import { Column, type Decimal, NO_CURE } from "./csv-column.ts";
+import { Column, type Decimal } from "./csv-column.ts";
 import { Nulls } from "./csv-nulls.ts";
 import { checkKey, MEASURED_CHARS_MIN, type Row, type Rows } from "./rows.ts";
 import type { Listener, Source } from "./source.ts";
@@ -12,6 +12,9 @@ import type { Listener, Source } from "./source.ts";
 export interface TableOptions {
   readonly separator: string | undefined;
   readonly hasQuotes: boolean;
+  /** Whether the user has confirmed the quotes, and a last row that looks like a total. */
+  readonly trustsQuotes: boolean;
+  readonly keepsTotal: boolean;
   readonly headerLine: number | undefined;
   readonly names: readonly string[] | undefined;
   readonly decimal: Decimal | undefined;
@@ -41,6 +44,7 @@ interface Layout {
 }
 
 const COLUMNS_MAX = 16_384;
+const TOTAL = /^(grand )?(totals?|sum|summe|gesamt)\b/i;
 
 /** Checks all rows of a table, and decides the types of its columns. Throws `BadInput`. @param head The start of its text. */
 export async function csvRows(
@@ -102,18 +106,24 @@ async function typedRows(
       count += 1;
     }
   }
-  if (last !== undefined && /^(grand )?(totals?|sum|summe|gesamt)\b/i.test(last.cells[0] ?? ""))
-    note(`Line ${last.line} looks like a total, and is a row like the others`);
+  const isWhole = countMax === Number.POSITIVE_INFINITY;
+  if (isWhole && !options.keepsTotal && TOTAL.test(last?.cells[0] ?? ""))
+    throw new BadInput(
+      "looks like a total: delete it, or store it as a row with --keep-total",
+      last?.line,
+    );
   const kept = columns.filter(({ at, column }) => layout.labels[at] !== "" || !column.isEmpty);
   const hasCommas = kept.some(({ column }) => column.hasCommas);
   const signs = decimalSigns(layout.dialect, hasCommas);
+  const doubts: string[] = [];
   for (const { name, at, column } of kept) {
     if (layout.labels[at] === "") note(`Column ${at + 1} has no name, and is called ${name}`);
     const remark = texts.includes(at) ? undefined : column.settle(signs);
-    const isOpen = column.type === "text" && !remark?.includes(NO_CURE);
-    if (remark !== undefined)
-      note(`The column ${shown(name)} ${remark}`, isOpen ? "uncertain" : undefined);
+    if (remark === undefined) continue;
+    if (column.isDoubtful) doubts.push(`The column ${shown(name)} ${remark}`);
+    else note(`The column ${shown(name)} ${remark}`);
   }
+  if (isWhole && doubts.length > 0) throw new BadInput(doubts.join("\n"));
   if (count > 0) for (const sentence of notesOfStrings(kept, texts, gaps)) note(sentence);
   const isText = (at: number): boolean =>
     columns[at]?.column.type === "text" && !columns[at].column.isEmpty;
@@ -141,8 +151,11 @@ async function typedRows(
     keyless,
     longest: longest && rowOf(longest),
     table: {
-      // A note advises --text to confirm a guess, and that must not store a grown file again.
-      reading: JSON.stringify([names, { ...options, texts: [] }]),
+      // A grown file may need an option that confirms how it is read, and must still continue.
+      reading: JSON.stringify([
+        names,
+        { ...options, texts: [], trustsQuotes: undefined, keepsTotal: undefined },
+      ]),
       typedBy: (first) => typedRows(source, layout, options, () => undefined, first),
     },
     async *read() {
@@ -216,7 +229,7 @@ async function layoutOf(
     .slice((headerLine ?? 1) - 1)
     .join("\n");
   const dialect = {
-    separator: options.separator ?? separatorOf(table, hasQuotes, note),
+    separator: options.separator ?? separatorOf(table, hasQuotes),
     hasQuotes,
   };
   const sample = sampleOf(table, dialect);
@@ -228,7 +241,7 @@ async function layoutOf(
       labels: names,
       isPadded: false,
     };
-  const firstLine = headerLine ?? headerOf(sample, note)?.line ?? 1;
+  const firstLine = headerLine ?? headerOf(sample)?.line ?? 1;
   const [title] = sample;
   if (headerLine === undefined && title !== undefined && title.line < firstLine)
     note(
@@ -280,14 +293,20 @@ function namesOf(labels: readonly string[], note: Listener["note"]): readonly st
 async function* dataOf(
   source: Source,
   { dialect, firstLine, header, labels, isPadded }: Layout,
-  { takesShortRows, keepsHeaders }: TableOptions,
+  { takesShortRows, keepsHeaders, trustsQuotes }: TableOptions,
   note: Listener["note"],
 ): AsyncGenerator<readonly Cells[]> {
   const named = labels.findLastIndex((label) => label !== "") + 1;
-  let [headers, hasJoined] = [0, false];
-  // Two stray quotes in one column join the rows between them into a row that still fits.
-  const isRows = (cell: string): boolean =>
-    cell.includes("\n") && cell.split(dialect.separator).length >= labels.length;
+  let headers = 0;
+  // Two stray quotes in one column join the rows between them into a row that still fits. The cell then begins with the
+  // rest of one row, and ends with the start of another.
+  const isRows = (cell: string, at: number): boolean => {
+    if (!cell.includes("\n")) return false;
+    const widths = cell.split("\n").map((part) => part.split(dialect.separator).length);
+    const [first = 0] = widths;
+    const fits = takesShortRows || (first >= named - at && first <= labels.length - at);
+    return labels.length > 1 && fits && widths.at(-1) === at + 1;
+  };
   const isData = ({ cells, line }: Cells): boolean => {
     // Files that were joined repeat their header, and its byte order mark.
     const isHeader = header?.every(
@@ -300,13 +319,11 @@ async function* dataOf(
         );
       return false;
     }
-    if (!hasJoined && cells.some(isRows)) {
-      hasJoined = true;
-      note(
-        `Line ${line} starts a quoted cell that holds line ends and a row's worth of separators; if its quotes are ordinary characters, give --no-quotes`,
-        "uncertain",
+    if (!trustsQuotes && cells.some(isRows))
+      throw new BadInput(
+        "starts a quoted cell that looks like several rows: --quotes reads it as one cell, and --no-quotes reads quotes as ordinary characters",
+        line,
       );
-    }
     const isLong =
       cells.length > labels.length && cells.slice(labels.length).join("").trim() !== "";
     if (!isLong && (cells.length >= named || takesShortRows)) return true;

@@ -7,10 +7,19 @@ import { compact, JsonSplitter, type Located, parseValue } from "./json-values.t
 import { checkKey, MEASURED_CHARS_MIN, ROW_CHARS_MAX, type Row, type Rows } from "./rows.ts";
 import type { Listener, Source } from "./source.ts";
 
-/** Checks all rows of a JSON file. Throws `BadInput`. @param items The path of the list that has the rows. */
+/** What the user has said about a JSON file. */
+interface JsonOptions {
+  readonly key: string | undefined;
+  /** The path of the list that has the rows. */
+  readonly items: string | undefined;
+  /** Whether the file is NDJSON, in which an object is a row whatever it contains. */
+  readonly isLines: boolean;
+}
+
+/** Checks all rows of a JSON file. Throws `BadInput`. */
 export async function jsonRows(
   source: Source,
-  { key: field, items }: { readonly key: string | undefined; readonly items: string | undefined },
+  { key: field, items, isLines }: JsonOptions,
   { note }: Listener,
 ): Promise<Rows> {
   const adviceFor = (text: string): string => {
@@ -38,8 +47,8 @@ export async function jsonRows(
     count += values.length;
   }
   const advice = adviceFor(longest?.text ?? "");
-  if (count === 1 && items === undefined && advice !== "")
-    note(`The file is one object, and so one record${advice}`, "uncertain");
+  if (count === 1 && items === undefined && !isLines && advice !== "")
+    throw new BadInput(`The file is one object: --format ndjson stores it as one record${advice}`);
   return {
     details: { format: "json" },
     count,

@@ -53,8 +53,10 @@ export const noProgress = ({ topic, rows, isAgain }: Load): Progress => ({
 export async function storedRowsOf(load: Load, { note }: Listener): Promise<number> {
   const [ofContent, ofPath] = load.marks.map((mark) => progressIn(mark, load.topic));
   if (ofContent !== undefined && ofContent.stored === ofContent.rows) {
-    if ((await digestsOf(load.rows, load.rows.count)).digest !== ofContent.digest)
-      note("The file was imported with other options, so these are not applied", "uncertain");
+    if (!load.isAgain && (await digestsOf(load.rows, load.rows.count)).digest !== ofContent.digest)
+      throw new BadInput(
+        "The file was imported with other options, and its rows stay as they are: import it into a new topic, or store all rows once more with --again",
+      );
     return load.rows.count;
   }
   const earlier = ofContent ?? ofPath;
@@ -65,12 +67,10 @@ export async function storedRowsOf(load: Load, { note }: Listener): Promise<numb
     note(`The new rows change the type of a column; the ${earlier.stored} stored rows keep theirs`);
     return earlier.stored;
   }
-  if (earlier.stored < earlier.rows && !load.isAgain)
-    throw new BadInput(
-      `An interrupted import has stored ${earlier.stored} rows, and since then ${ofContent ? "the options have" : "the file has"} changed: undo that to continue, or store all rows with --again`,
-    );
-  note(`${earlier.stored} rows of an earlier version of the file stay in the topic`);
-  return 0;
+  if (load.isAgain) return 0;
+  throw new BadInput(
+    `An earlier import has stored ${earlier.stored} rows, and since then ${ofContent ? "the options have" : "the file or the options have"} changed: undo that, import into a new topic, or store all rows beside those with --again`,
+  );
 }
 
 async function hasSameCells(

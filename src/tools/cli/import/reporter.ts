@@ -7,8 +7,6 @@ import type { Listener } from "./source.ts";
 /** Tells the user about the work on one file. */
 export class Reporter implements Listener {
   readonly name: string;
-  /** Whether a note has cast doubt on how the file is read. */
-  isUncertain = false;
   readonly #output: Output;
   readonly #said = new Set<string>();
   #stage = "";
@@ -19,8 +17,7 @@ export class Reporter implements Listener {
     this.#output = output;
   }
 
-  readonly note = (sentence: string, kind?: "uncertain"): void => {
-    this.isUncertain ||= kind === "uncertain";
+  readonly note = (sentence: string): void => {
     if (this.#said.has(sentence)) return;
     this.#said.add(sentence);
     this.#output.progress("");

@@ -1,4 +1,4 @@
-// Opens a file or standard input so that it can be read several times, and finds its encoding.
+// Opens a file or standard input so that it can be read several times, and checks its encoding.
 
 import {
   closeSync,
@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { attempt } from "../../../adapters/io/mod.ts";
 import { BadInput } from "./bad-input.ts";
-import { type ByteChunks, checkUtf8, decoded, openText, withPlainEnds } from "./text-stream.ts";
+import { type ByteChunks, decoded, openText, withPlainEnds } from "./text-stream.ts";
 
 const PIECE_BYTES = 65_536;
 
@@ -31,8 +31,8 @@ export interface Source extends Disposable {
 
 /** What the readers of a file report while they work. */
 export interface Listener {
-  /** Something that was detected or left out, and that the user should know. An uncertain note is a guess that may well be wrong. */
-  readonly note: (sentence: string, kind?: "uncertain") => void;
+  /** Something that was detected or left out, and that the user should know. A doubt is no note, but a `BadInput`. */
+  readonly note: (sentence: string) => void;
   /** How much of the file the current pass has read, from 0 to 1. */
   readonly advance: (share: number) => void;
 }
@@ -61,33 +61,22 @@ export async function openSource(
     }
   }
   const start = await openText(pieces());
+  const encoding = start.markBytes > 0 ? start.encoding : (givenEncoding ?? start.encoding);
+  if (givenEncoding !== undefined && givenEncoding !== encoding)
+    note(`--encoding is ignored: the file begins with the byte order mark of ${encoding}`);
   const hasher = new Bun.CryptoHasher("sha256");
   async function* hashed(): ByteChunks {
     for await (const piece of start.bytes) {
-      if (start.encoding === "utf-8" && !givenEncoding?.startsWith("utf-16") && piece.includes(0))
+      if (!encoding.startsWith("utf-16") && piece.includes(0))
         throw new BadInput(
-          "The file has NUL bytes, so it is not text: save a spreadsheet as CSV, unpack an archive, or remove them with tr -d",
+          "The file has NUL bytes: save a spreadsheet as CSV, unpack an archive, or for UTF-16 without a byte order mark give --encoding utf-16le or utf-16be",
         );
       hasher.update(piece);
       yield piece;
     }
   }
-  const { badLine, hasUtf8 } = await checkUtf8(hashed());
-  let encoding: string = start.markBytes > 0 ? start.encoding : (givenEncoding ?? start.encoding);
-  if (givenEncoding !== undefined && givenEncoding !== encoding)
-    note(`--encoding is ignored: the file begins with the byte order mark of ${encoding}`);
-  if (encoding === "utf-8" && badLine !== undefined) {
-    if (hasUtf8 || start.markBytes > 0 || givenEncoding !== undefined)
-      throw new BadInput(
-        "is not UTF-8: fix it, or name the file's encoding with --encoding",
-        badLine,
-      );
-    encoding = "windows-1252";
-    note(
-      `Line ${badLine} is not UTF-8, so the file is read as Windows-1252; --encoding names another`,
-      "uncertain",
-    );
-  }
+  const cure = "fix it, or name its encoding with --encoding, like windows-1252";
+  for await (const _ of decoded(hashed(), encoding, cure));
   const kept = opened.move();
   return {
     path: isFile && !/^\/(dev|proc)\//.test(name) ? resolve(name) : undefined,

@@ -1,6 +1,5 @@
 // Turns a stream of bytes into text, piece by piece: unpacks gzip and zstd, and decodes the encoding.
 
-import { isAscii, isUtf8 } from "node:buffer";
 import { Readable } from "node:stream";
 import { startOf, type TextStart } from "../../../base/lib/user-text.ts";
 import { BadInput } from "./bad-input.ts";
@@ -8,8 +7,8 @@ import { BadInput } from "./bad-input.ts";
 /** A stream of bytes. */
 export type ByteChunks = AsyncIterable<Buffer>;
 
-/** Enough bytes to recognise a compression or an encoding. */
-const START_BYTES = 8;
+/** Enough bytes to recognise a compression or a byte order mark. */
+const START_BYTES = 4;
 const PACKINGS = [
   { name: "gzip", magic: "1f8b08" },
   { name: "zstd", magic: "28b52ffd" },
@@ -19,7 +18,7 @@ const PACKINGS = [
 async function peek(input: ByteChunks): Promise<readonly [Buffer, ByteChunks]> {
   const rest = input[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
-  while (head.length < START_BYTES && (!head.includes("\n") || head.includes(0))) {
+  while (head.length < START_BYTES && !head.includes("\n")) {
     const next = await rest.next();
     if (next.done) break;
     head = Buffer.concat([head, next.value]);
@@ -63,14 +62,18 @@ export async function openText(
   return { ...start, bytes: bytes() };
 }
 
-/** Decodes a stream. Throws `BadInput` for bytes that the encoding does not have. */
-export async function* decoded(bytes: ByteChunks, encoding: string): AsyncGenerator<string> {
+/** Decodes a stream. Throws `BadInput` for bytes that the encoding does not have. @param cure Ends that message. */
+export async function* decoded(
+  bytes: ByteChunks,
+  encoding: string,
+  cure = "save it as UTF-8",
+): AsyncGenerator<string> {
   const decoder = new TextDecoder(encoding as "utf-8", { fatal: true });
   const decode = (piece?: Buffer): string => {
     try {
       return decoder.decode(piece, { stream: piece !== undefined });
     } catch {
-      throw new BadInput(`The text is not valid ${encoding.toUpperCase()}: save it as UTF-8`);
+      throw new BadInput(`The text is not valid ${encoding.toUpperCase()}: ${cure}`);
     }
   };
   for await (const piece of bytes) yield decode(piece);
@@ -93,39 +96,4 @@ export function lineFeedsIn(text: string): number {
   let count = 0;
   for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) count += 1;
   return count;
-}
-
-/** How far a stream is UTF-8. */
-export interface Utf8Check {
-  /** The first line with bytes that are not UTF-8; undefined when there is none. */
-  readonly badLine: number | undefined;
-  /** Whether the stream has a valid character outside ASCII. */
-  readonly hasUtf8: boolean;
-}
-
-/** Reads a whole stream, and tells how far it is UTF-8. */
-export async function checkUtf8(bytes: ByteChunks): Promise<Utf8Check> {
-  let [line, hasUtf8] = [1, false];
-  let badLine: number | undefined;
-  const check = (piece: Buffer): void => {
-    if (isUtf8(piece)) {
-      hasUtf8 ||= !isAscii(piece);
-      line += lineFeedsIn(piece.toString("latin1"));
-      return;
-    }
-    const text = piece.toString();
-    badLine ??= line + lineFeedsIn(text.slice(0, text.indexOf("\ufffd")));
-    hasUtf8 ||= /[\u0080-\ufffc]/.test(text);
-  };
-  let rest: Buffer = Buffer.alloc(0);
-  for await (const piece of bytes) {
-    const all = Buffer.concat([rest, piece]);
-    // The last character may continue in the next piece.
-    const tail = all.subarray(-3);
-    const lead = tail.findLastIndex((byte) => byte >= 0xc0);
-    rest = tail.subarray(lead < 0 ? tail.length : lead);
-    check(all.subarray(0, all.length - rest.length));
-  }
-  check(rest);
-  return { badLine, hasUtf8 };
 }

@@ -26,12 +26,17 @@ async function preview(content: string | Uint8Array, ...options: string[]) {
   return { lines, rows: lines.map((line) => JSON.parse(line).value), notes: notes.join("\n") };
 }
 
+const refusalOf = (content: string | Uint8Array, ...options: string[]): Promise<string> =>
+  preview(content, ...options).then(
+    () => "no refusal",
+    (error: Error) => error.message,
+  );
+
 const CLEAN = "name,price\nZoë,1.5\nAl,20\n";
 
 test.each<[string, string | Uint8Array, string]>([
   ["clean", CLEAN, ""],
   ["UTF-16", Buffer.from(`\ufeff${CLEAN}`, "utf16le"), ""],
-  ["Windows-1252", Buffer.from(CLEAN, "latin1"), "Line 2 is not UTF-8"],
   ["gzip", Bun.gzipSync(CLEAN), ""],
   ["zstd", Bun.zstdCompressSync(CLEAN), ""],
   ["CR and Ctrl-Z", `${CLEAN.replaceAll("\n", "\r")}\x1a`, ""],
@@ -56,9 +61,6 @@ test.each<[string[], unknown[], string[]]>([
   [["1234567890123456789", "8"], ["1234567890123456789", "8"], []],
   [["12E3", "8"], ["12E3", "8"], []],
   [["0.30000000000000004", "", "-1e-07"], [0.1 + 0.2, null, -1e-7], []],
-  [["1,234", "8"], ["1,234", "8"], []],
-  [["1.234", "8"], ["1.234", "8"], []],
-  [["1,5", "2.5"], ["1,5", "2.5"], []],
   [["1,234", "0,5"], [1.234, 0.5], []],
   [
     ["1.234", "1.000,5"],
@@ -91,10 +93,6 @@ test.each<[string[], string, string[], unknown[]]>([
   [["+1.5", "−0.3", " 2 ", "3."], "--number v", ["--number", "v"], [1.5, -0.3, 2, 3]],
   [[".097", "-.5", "007"], "--number v", ["--number", "v"], [0.097, -0.5, 7]],
   [["-73.974784851074219", ""], "--number v", ["--number", "v"], [-73.974_784_851_074_22, null]],
-  [["NA", "9.5", "NA", "NA"], "--null=v=NA", ["--null", "NA"], [null, 9.5, null, null]],
-  [["-", "-", "-", "1"], "--null=v=-", ["--null=-"], [null, null, null, 1]],
-  [["38,40", "2,2"], "--decimal comma", ["--decimal", "comma"], [38.4, 2.2]],
-  [["1,250", "8"], "--decimal point or", ["--decimal", "point"], [1250, 8]],
   [["1,234.50", "8"], "--decimal point", ["--decimal", "point"], [1234.5, 8]],
 ])(
   "the cells %j stay text with the advice %s, which helps",
@@ -108,6 +106,34 @@ test.each<[string[], string, string[], unknown[]]>([
   },
 );
 
+test.each<[string[], string, string, string[], unknown[]]>([
+  [["NA", "9.5", "NA"], ",", "--null=v=NA", ["--null", "NA"], [null, 9.5, null]],
+  [["-", "-", "1"], ",", "--null=v=-", ["--null=-"], [null, null, 1]],
+  [["38,40", "2,2"], ",", "--decimal comma", ["--decimal", "comma"], [38.4, 2.2]],
+  [["1,250", "8"], ",", "--decimal point or", ["--decimal", "point"], [1250, 8]],
+  [["1.234", "8"], ";", "--decimal point or", ["--decimal", "comma"], [1234, 8]],
+  [["1,500", "2.5"], ";", "--decimal point or", ["--decimal", "point"], [1500, 2.5]],
+])(
+  "the cells %j between %j are refused until %s or --text decides",
+  async (cells, sign, advice, options, values) => {
+    const file = `k${sign}v\n${cells.map((cell) => `a${sign}"${cell}"\n`).join("")}`;
+    const column = async (...words: string[]) =>
+      (await preview(file, ...words)).rows.map(({ v }) => v);
+
+    expect(await refusalOf(file)).toMatch(new RegExp(`${advice}.*--text v.*\nNothing was stored`));
+    expect([await column(...options), await column("--text", "v")]).toEqual([values, cells]);
+  },
+);
+
+test.each<[string, Buffer]>([
+  ["windows-1250", Buffer.from("city\n\xa3\xf3d\x9f\n", "latin1")],
+  ["utf-16le", Buffer.from("city\nŁódź\n", "utf16le")],
+  ["utf-16be", Buffer.from("city\nŁódź\n", "utf16le").swap16()],
+])("a file in %s without a mark is read only with --encoding", async (encoding, file) => {
+  expect(await refusalOf(file)).toContain("--encoding");
+  expect((await preview(file, "--encoding", encoding)).rows).toEqual([{ city: "Łódź" }]);
+});
+
 test("--number keeps all digits, and refuses a cell that is no number or may be two", async () => {
   const number = (cell: string) => preview(`k;v\na;1\na;${cell}\n`, "--number", "v");
 
@@ -120,31 +146,57 @@ test("--number keeps all digits, and refuses a cell that is no number or may be 
 test.each([",", ";", "\t"])(
   "one column proves nothing about another, with %j between them",
   async (sign) => {
-    const { rows, notes } = await preview(`a${sign}b\n"38,40"${sign}"1,250"\n`);
-
-    expect(rows).toEqual([{ a: sign === "," ? "38,40" : 38.4, b: "1,250" }]);
-    expect(notes).toContain('"b" stays text');
+    expect(await refusalOf(`a${sign}b\n"38,40"${sign}"1,250"\n`)).toContain(
+      '"b" may hold numbers or text',
+    );
   },
 );
 
 test.each<[string, string, string[], unknown[]]>([
-  ['a\tb\tc\n1\t"Big\t5\n2\tPipe 3"\t7\n', "--no-quotes", [], ['"Big', 'Pipe 3"']],
   ["a, b\nx, y \n", "--no-trim", [], [" y "]],
   ["a,b\nx,y\na,b\n", "--keep-headers", [], ["y", "b"]],
-  ["a,b;c\nx,y;z\n", "--separator", [","], ["y;z"]],
-])("the guess about %j is reported with its option %s", async (file, option, value, seconds) => {
-  const { rows, notes } = await preview(file, option, ...value);
+])(
+  "what is left out of %j is reported with its option %s",
+  async (file, option, value, seconds) => {
+    const { rows, notes } = await preview(file, option, ...value);
 
-  expect((await preview(file)).notes).toContain(option);
+    expect((await preview(file)).notes).toContain(option);
+    expect([rows.map((row) => Object.values(row)[1]), notes]).toEqual([seconds, ""]);
+  },
+);
+
+test.each<[string, string[], unknown[]]>([
+  ['a\tb\tc\n1\t"Big\t5\n2\tPipe 3"\t7\n', ["--no-quotes"], ['"Big', 'Pipe 3"']],
+  ['a,b\n1,"Dear Al\nyes, gladly"\n', ["--quotes"], ["Dear Al\nyes, gladly"]],
+  ["a,b;c\nx,y;z\n", ["--separator", ","], ["y;z"]],
+  ["firm,sum\nAcme,1\nTotal,1\n", ["--keep-total"], [1, 1]],
+  ["Ann,Lyon\nBob,Rome\nCy,Lyon\n", ["--columns", "a,b"], ["Lyon", "Rome", "Lyon"]],
+  [
+    "Ann,ann@a.example\nBob,bob@a.example\n",
+    ["--columns", "a,b"],
+    ["ann@a.example", "bob@a.example"],
+  ],
+  ['{"id":1,"rows":[{"n":1}]}', ["--format", "ndjson"], [[{ n: 1 }]]],
+  ['{"rows":[{"m":1,"n":2}]}', ["--items", "rows"], [2]],
+])("%j is refused until %j decides", async (file, options, seconds) => {
+  const { rows, notes } = await preview(file, ...options);
+
+  expect(await refusalOf(file)).toContain(options[0]!);
   expect([rows.map((row) => Object.values(row)[1]), notes]).toEqual([seconds, ""]);
 });
 
+test("a quoted cell with lines and separators loads if its quotes cannot be stray ones", async () => {
+  const address = "Al, Jr.\n1 Main St, Flat 2\nRome";
+  expect((await preview(`id,address\n1,"${address}"\n`)).rows).toEqual([{ id: 1, address }]);
+});
+
 test.each(["", "Total;-24 EUR;\n"])(
-  "a note names the line below a bank's preamble, with the footer %j",
+  "a refusal names the line below a bank's preamble, with the footer %j",
   async (footer) => {
     const table = `day;amount;text\n${"2024-01-02;-12;bread\n".repeat(4)}${footer}`;
-    const { notes } = await preview(`Account:;Giro;\nFrom:;01.01.2024;\n\n${table}`);
-    expect(notes).toContain("give --header-line 4");
+    expect(await refusalOf(`Account:;Giro;\nFrom:;01.01.2024;\n\n${table}`)).toContain(
+      "--header-line 4",
+    );
   },
 );
 
@@ -152,23 +204,20 @@ test.each([
   "name,qty,\nAnn,unknown,late\nBob,2,\nCy,3,\n",
   "# of seats,room\nTBD,Aula\n12,Lab\n30,Hall\n",
   "When,What,\nday,amount,text\n2024-01-02,-12,bread\n2024-01-03,-700,rent\n",
-])("no row of %j is left out, and a note points to the line below", async (text) => {
-  const { rows, notes } = await preview(text);
-  expect([rows.length, notes]).toEqual([3, expect.stringContaining("--header-line 2")]);
+])("%j is refused, because either of two lines may be its header", async (text) => {
+  expect(await refusalOf(text)).toContain("--header-line 2 or --header-line 1");
 });
 
-test("an empty line below the first rows moves no names", async () => {
-  const { rows } = await preview("name,city,\nAnn,Lyon,\n\nBob,Rome,b\nCy,Oslo,c\nDi,Bern,d\n");
+test("narrow rows above an empty line may be a preamble or data", async () => {
+  const file = "name,city,\nAnn,Lyon,\n\nBob,Rome,b\nCy,Oslo,c\nDi,Bern,d\n";
+  const { rows } = await preview(file, "--header-line", "1");
+  expect(await refusalOf(file)).toContain("--header-line 4 or --header-line 1");
   expect(rows.map(({ name }) => name)).toEqual(["Ann", "Bob", "Cy", "Di"]);
 });
 
-test("a row of text as wide as the names stays a record", async () => {
-  const units = await preview("time,heat\ns,K\n1,2\n3,4");
-  expect([units.rows[0], units.notes]).toEqual([
-    { time: "s", heat: "K" },
-    expect.stringContaining("--header-line 2"),
-  ]);
-  const missing = await preview("a,b,\nx,NA,p\ny,1,q\nz,2,r");
+test("a row of units may be the header, and one with a missing number may not", async () => {
+  expect(await refusalOf("time,heat\ns,K\n1,2\n3,4")).toContain("--header-line 2");
+  const missing = await preview("a,b,\nx,NA,p\ny,1,q\nz,2,r", "--null", "NA");
   expect([missing.rows.length, missing.notes.includes("--header-line")]).toEqual([3, false]);
 });
 
@@ -195,10 +244,10 @@ test.each<[string | Uint8Array, string]>([
   ['{"a":1}\n{"a":1\n{"a":2}\n', "Line 2 starts a value that is not JSON in line 3"],
   ['[{"a":1},\n{"a":2}', "Line 2 ends the input inside an array"],
   ["[1,2]", "instead of a JSON object"],
-  [Buffer.concat([Buffer.from("a\né\n"), Buffer.of(0xe9)]), "Line 3 is not UTF-8"],
+  [Buffer.concat([Buffer.from("a\né\n"), Buffer.of(0xe9)]), "not valid UTF-8"],
   [Bun.gzipSync(CLEAN).slice(0, -12), "gzip data is damaged or cut off"],
   [Bun.zstdCompressSync(CLEAN).subarray(0, -5), "zstd data is damaged or cut off"],
-  ["PK\x03\x04\x14\0\0\0", "not text"],
+  ["PK\x03\x04\x14\0\0\0", "NUL bytes"],
 ])("bad input %# is refused with its cause", async (content, message) => {
   await expect(preview(content)).rejects.toThrow(message);
 });
@@ -206,7 +255,7 @@ test.each<[string | Uint8Array, string]>([
 const GDP = "code,gdp\nNA,12.6\nNR,NA\nNP,40.8\nNZ,-\nNO,1\nNL,Unknown\n";
 
 test("the advice names the column and all its marks, and erases nothing else", async () => {
-  const advice = (await preview(GDP)).notes.match(/--null\S+/g) ?? [];
+  const advice = (await refusalOf(GDP)).match(/--null\S+/g) ?? [];
   const { rows, notes } = await preview(GDP, ...advice);
 
   expect(advice).toEqual(["--null=gdp=NA", "--null=gdp=-", "--null=gdp=Unknown"]);
@@ -221,7 +270,9 @@ test("--null without a column applies to all, and says where it changes text", a
   expect(notes).toEndWith(
     '"NA" becomes null in the text of "code"; --null=gdp=NA changes one column only',
   );
-  expect((await preview(GDP, "--null=gpd=NA")).notes).toContain("--null gpd=NA is ignored");
+  expect((await preview(GDP, "--null=gpd=NA", "--text=gdp")).notes).toContain(
+    "--null gpd=NA is ignored",
+  );
   expect((await preview("a,b\nx=y,1\n", "--null=x=y")).rows).toEqual([{ a: null, b: 1 }]);
 });
 
@@ -317,11 +368,12 @@ test("--number reads amounts of one currency, under the name that the note advis
     await expect(preview(`k;v\na;$1\nb;${cell}`, "--number", "v")).rejects.toThrow(cell);
 });
 
-test("notes name an empty column, and one whose type differs between files", async () => {
+test("a column whose type differs between files is refused", async () => {
   const other = join(testDirectory(), "other.csv");
   await Bun.write(other, CLEAN);
-  const { notes } = await preview("name,price\nBo,\n", other);
-  expect(notes).toMatch(/"price" is empty.*\n.*"price" has the type number, but text in/);
+  expect(await refusalOf("name,price\nBo,007\n", other)).toMatch(
+    /"price" has the type number, but text in.*--number or --text/,
+  );
 });
 
 test("booleans and empty cells get one note each, whose options convert them", async () => {

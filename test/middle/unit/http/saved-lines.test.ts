@@ -38,7 +38,7 @@ test.each<[string, string | Uint8Array]>([
   ["a byte order mark", `\ufeff${CLEAN}`],
   ["two files with a mark each", `\ufeff${LINES.join("\r\n\ufeff")}`],
   ["UTF-16 from PowerShell", utf16(`\ufeff${LINES.join("\r\n")}\r\n`)],
-  ["UTF-16 big-endian without a mark", utf16(CLEAN).swap16()],
+  ["UTF-16 big-endian", utf16(`\ufeff${CLEAN}`).swap16()],
   ["CR between lines", `${LINES.join("\r")}\r`],
   ["lines of spaces and Ctrl-Z", ` \n${LINES.join("\n \t\r\n")}\r\n\x1a`],
   ["gzip", Bun.gzipSync(CLEAN)],
@@ -73,7 +73,8 @@ test.each<[string | Uint8Array, number, RegExp]>([
   ["```\n[\n  1,\n  2\n]\n```\n", 6, /pretty-printed JSON from line 2/],
   ["id;name\r\n1;Zoë\r\n", 2, /CSV.*ayder import/],
   ['Sales\n\nid,"full name"\n1,Zoë\n', 3, /CSV/],
-  [Buffer.from('{"a":1}\n{"name":"Zoë"}\n', "latin1"), 2, /not UTF-8 in line 2/],
+  [Buffer.from('{"a":1}\n{"name":"Zoë"}\n', "latin1"), 2, /not UTF-8/],
+  [utf16(`\ufeff${CLEAN}`).subarray(0, 21), 1, /not UTF-8/],
   ['{\n  "id": 1,\n  "name"\n}\n', 4, /not valid in line 4/],
 ])("%#: a probable mistake is stored, with a warning", async (body, count, warning) => {
   expect(await stored(body)).toEqual({
@@ -90,9 +91,16 @@ test.each<[string | Uint8Array, object, RegExp]>([
   ],
   [Bun.gzipSync(CLEAN).subarray(0, 30), {}, /not valid gzip/],
   [Bun.gzipSync(new Uint8Array(17 << 20)), {}, /the limit is/],
-  [utf16(`\ufeff${CLEAN}`).subarray(0, 21), {}, /UTF-16 in line 1/],
 ])("%#: a body that cannot be read is refused", async (body, headers, message) => {
   expect(await stored(body, headers)).toEqual({ values: [], said: expect.stringMatching(message) });
+});
+
+test("neither a guess nor a charset converts the bytes of a record", async () => {
+  const headers = { "content-type": "text/plain; charset=utf-16le" };
+  expect(await stored(utf16("name"), headers)).toEqual({
+    values: ["n\0a\0m\0e\0"],
+    said: undefined,
+  });
 });
 
 test("pretty-printed JSON keeps leading zeros and unknown escapes", async () => {

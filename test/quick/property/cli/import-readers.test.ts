@@ -8,7 +8,7 @@ import { cellsOf } from "../../../../src/tools/cli/import/csv-cells.ts";
 import { inputLines } from "../../../../src/tools/cli/import/input-lines.ts";
 import { ListCutter } from "../../../../src/tools/cli/import/json-items.ts";
 import { compact, JsonSplitter } from "../../../../src/tools/cli/import/json-values.ts";
-import { checkUtf8, withPlainEnds } from "../../../../src/tools/cli/import/text-stream.ts";
+import { decoded, withPlainEnds } from "../../../../src/tools/cli/import/text-stream.ts";
 import { runs } from "../../../support/seeded.ts";
 
 const size = fc.integer({ min: 1, max: 40 });
@@ -193,11 +193,8 @@ test("produce passes on a value of an open pipe, and keeps the plain lines that 
 test("a cut inside a character is no error of the encoding", async () => {
   const good = Buffer.from("é€😀\n€\n");
   for (let length = 1; length < 9; length++) {
-    expect(await checkUtf8(bytePieces(good, length))).toEqual({
-      badLine: undefined,
-      hasUtf8: true,
-    });
-    const bad = Buffer.concat([good, Buffer.of(0xe9)]);
-    expect((await checkUtf8(bytePieces(bad, length))).badLine).toBe(3);
+    const read = (bytes: Buffer) => Array.fromAsync(decoded(bytePieces(bytes, length), "utf-8"));
+    expect((await read(good)).join("")).toBe(good.toString());
+    await expect(read(Buffer.concat([good, Buffer.of(0xe9)]))).rejects.toThrow("not valid UTF-8");
   }
 });

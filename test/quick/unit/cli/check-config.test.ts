@@ -62,7 +62,7 @@ test("settings that contradict each other are reported", async () => {
   const { complaints } = await check({ RF_TLS_CERT: "/gone", RF_DATA_DIRR: "/data" });
 
   expect(complaints[0]).toBe(
-    "RF_TLS_KEY: not set, but RF_TLS_CERT requires it\nRF_TLS_CERT=/gone: must be a path to a readable file",
+    "RF_TLS_KEY: not set, but RF_TLS_CERT requires it\nRF_TLS_CERT=/gone: must be a path to a readable file in UTF-8, or UTF-16 with a byte order mark",
   );
   expect(complaints[1]).toContain("RF_DATA_DIRR");
   expect(complaints[2]).toContain("The publicly known token dev is valid");

@@ -2,8 +2,11 @@
 
 import { expect, test } from "bun:test";
 import { createPrivateKey, generateKeyPairSync, hkdfSync } from "node:crypto";
-import { type ConfigInput, cleanPem, loadConfig } from "../../../../src/base/config/mod.ts";
-import { lenientText } from "../../../../src/base/lib/user-text.ts";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type ConfigInput, loadConfig, readPem } from "../../../../src/base/config/mod.ts";
+import { input } from "../../../../src/wiring/surroundings.ts";
+import { testDirectory } from "../../../support/disk/test-directory.ts";
 
 const TOKEN = "a-token-0123456789";
 const CLUSTER = { RF_HA_ENABLED: "1", RF_HA_NODE_ID: "a", RF_HA_NODES: "a:127.0.0.1:7000" };
@@ -23,10 +26,15 @@ function load(env: ConfigInput["env"], rest: Partial<ConfigInput> = {}) {
   };
 }
 
+function saved(content: string | Uint8Array): string {
+  const path = join(testDirectory(), "saved");
+  writeFileSync(path, content);
+  return path;
+}
 const loadFile = (content: string | Uint8Array, rest: Partial<ConfigInput> = {}) =>
   load(
     {},
-    { argv: ["--config", "a.toml"], readFile: () => lenientText(Buffer.from(content)), ...rest },
+    { argv: ["--config", "a.toml"], readFile: () => input.readFile(saved(content)), ...rest },
   );
 const secretsOf = (list: string) =>
   load({ RF_BEARER_TOKENS: list }).config?.tokens.map(({ secret }) => secret);
@@ -119,14 +127,18 @@ test.each([
 );
 
 test.each([
-  ["a@read=orders,payments,refunds@10,b", "2, 3"],
+  ["a@read=orders,payments", "2"],
+  ["a@read=orders, pay.*+refunds@10", "2"],
   ["a,b@write=x.*:c", "3"],
+  ['a@read=orders,"payments"', "2"],
+  ["a@read=orders,c2VjcmV0/w==,payments", "3"],
   ["a@read=orders,b@admin,c", undefined],
   ["a@read,b", undefined],
   ["a@read=orders+payments", undefined],
-])("in %s, the tokens that look like topics are %p", (list, places) => {
-  const { warnings } = load({ RF_BEARER_TOKENS: list });
-  expect(/FULL ACCESS.*?list: ([\d, ]+)/.exec(warnings)?.[1]).toBe(places);
+])("in %s, the token that is refused as a topic is %p", (list, place) => {
+  const { config, problems } = load({ RF_BEARER_TOKENS: list });
+  expect(/token (\d) follows the topics.*@admin/.exec(problems)?.[1]).toBe(place);
+  expect(config === undefined).toBe(place !== undefined);
 });
 
 test("a scope names several topics with +", () => {
@@ -154,18 +166,14 @@ test.each([
   expect(loadFile(content)).toEqual({ ...loadFile(FILE), problems: "", warnings: "" });
 });
 
-test("a file in Latin-1 is used, and a warning names the line", () => {
-  const { config, warnings } = loadFile(Buffer.from("port = 1\n# Zoë", "latin1"));
-  expect(config?.httpPort).toBe(1);
-  expect(warnings).toContain("not UTF-8 in line 2");
-});
-
 test.each([
   ["port = 1\r\n\r\nsegment_bytes = 64MB\r\ndisk = 'auto'", /line 3: .*"64MB"/],
   ['cors_origins = [\n"*",\n]\ndata_dir = "C:\\data"', /line 4: .*single quotes/],
   ["ha_secret = hush", /^(?!.*hush).*line 1/],
   ['[data_dir]\npath = "store"', /has a table/],
-  [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), /UTF-32/],
+  [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), /file in UTF-8/],
+  [Buffer.from(FILE, "latin1"), /file in UTF-8/],
+  [Buffer.from("port = 1", "utf16le"), /UTF-16 with a byte order mark/],
 ])("the file %j is refused with its cause", (content, cause) => {
   expect(loadFile(content).problems).toMatch(cause);
 });
@@ -179,14 +187,12 @@ test("a section and a repeated setting get a warning, and data under the name of
 test("a PEM key is read with a byte order mark, in UTF-16, with CR, indented and in quotes", () => {
   const { privateKey } = generateKeyPairSync("ed25519");
   const pem = String(privateKey.export({ type: "pkcs8", format: "pem" }));
-  for (const saved of [
+  for (const content of [
     `\ufeff${pem}`,
     utf16(pem),
     pem.replaceAll("\n", "\r"),
     pem.replace(/^/gm, "  "),
     `"${pem}"`,
   ])
-    expect(createPrivateKey(cleanPem(lenientText(Buffer.from(saved)))).equals(privateKey)).toBe(
-      true,
-    );
+    expect(createPrivateKey(readPem(saved(content))).equals(privateKey)).toBe(true);
 });

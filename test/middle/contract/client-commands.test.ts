@@ -377,7 +377,7 @@ test("a command says what it has not done, and a dry run changes nothing", async
     JSON.stringify({ features: Array.from({ length: count }, () => ({ a: "x".repeat(6e5) })) });
   await Bun.write(join(dir, "two.json"), features(2));
   await Bun.write(join(dir, "four.json"), features(4));
-  await Bun.write(join(dir, "a.csv"), "k,v\na,NA\nb,1\n");
+  await Bun.write(join(dir, "a.csv"), "k,v\na,2\nb,1\n");
 
   expect(
     await run("ayder topics create t && ayder queue create t q && ayder consume t"),
@@ -391,8 +391,10 @@ test("a command says what it has not done, and a dry run changes nothing", async
   tail.kill();
   expect(new TextDecoder().decode(note)).toContain("typo does not exist yet");
 
-  expect(await run("ayder import new two.json --dry-run")).toMatchObject({ code: 0 });
-  expect(await run("ayder import new four.json --dry-run")).toMatchObject(
+  expect(await run("ayder import new two.json --dry-run --format ndjson")).toMatchObject({
+    code: 0,
+  });
+  expect(await run("ayder import new four.json --dry-run --format ndjson")).toMatchObject(
     said("limit is 2097152; --items features", 64),
   );
   expect(await run("ayder import t a.csv --dry-run --partition 99")).toMatchObject(
@@ -406,9 +408,11 @@ test("a command says what it has not done, and a dry run changes nothing", async
     { topic: "t", group: "q", ready: 0 },
   ]);
 
-  const { out } = await run("ayder import t two.json; ayder import t two.json --items features");
+  const { out } = await run(
+    "ayder import t two.json --format ndjson; ayder import t two.json --items features",
+  );
   expect(linesOf(out)).toMatchObject([{ stored: 1 }, { stored: 2 }]);
-  expect(await run("ayder import t a.csv; ayder import t a.csv --null v=NA")).toMatchObject(
-    said("imported with other options"),
+  expect(await run("ayder import t a.csv; ayder import t a.csv --text v")).toMatchObject(
+    said("imported with other options", 64),
   );
 }, 300_000);

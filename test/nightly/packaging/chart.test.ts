@@ -107,7 +107,7 @@ describe.if(hasTools("helm"))("the chart", () => {
     expect(namesOf(three)).toBe(`PodDisruptionBudget/log ${namesOf(one)}`);
     expect(namesOf(full)).toBe(
       "ConfigMap/log-dashboard PodDisruptionBudget/log PodMonitor/log PrometheusRule/log Secret/log-user-billing " +
-        "Service/log Service/log-0-outside Service/log-1-outside Service/log-2-outside Service/log-nodes StatefulSet/log",
+        "Secret/log-user-pod-monitor Service/log Service/log-0-outside Service/log-1-outside Service/log-2-outside Service/log-nodes StatefulSet/log",
     );
     const builtIn = [...three, ...one, ...full].filter((it) => !it.apiVersion?.includes("coreos"));
     expect(await typeErrorsOf(builtIn)).toBe("");
@@ -272,8 +272,10 @@ describe.if(hasTools("helm"))("the chart", () => {
     const monitoring = { ...old["monitoring"], user: undefined };
     writeFileSync(join(chart, "values.yaml"), JSON.stringify({ ...old, monitoring }));
     const given = { ...FULL, users: {}, image: { repository: "ayder" } };
+    // The token of the PodMonitor is random.
+    const fixed = (parts: readonly Part[]) => parts.filter(({ kind }) => kind !== "Secret");
 
-    expect(await renderChart(chart, given)).toEqual(await render(given));
+    expect(fixed(await renderChart(chart, given))).toEqual(fixed(await render(given)));
   });
 
   test("passes lint as a release packs it, and then names the release's image", async () => {
@@ -461,6 +463,7 @@ describe.if(hasTools("helm"))("the chart", () => {
       users: USERS,
       tls: FULL.tls,
       outside: { advertise: "log-{i}.log-nodes.shop.svc:9094" },
+      monitoring: { podMonitor: true },
     };
     const parts = [...(await render(values)), certificate];
     const pods = preparePods(parts, hosts) as [Pod, Pod, Pod];

@@ -14,7 +14,7 @@ export interface TopicOptions extends CallOptions {
   readonly ttlMs?: number | undefined;
   /** The oldest records of a larger partition are deleted. */
   readonly maxBytes?: number | undefined;
-  /** The hash by which a key chooses its partition. Default: `xxhash32`. */
+  /** The hash by which a key chooses its partition. Default: `murmur2`. */
   readonly partitioner?: "xxhash32" | "murmur2" | "crc32" | undefined;
   /** Settings under Kafka's names, such as `cleanup.policy`. */
   readonly settings?: Readonly<Record<string, string>> | undefined;

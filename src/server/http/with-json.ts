@@ -65,7 +65,8 @@ export async function withJson<Body>(
   const { bytes, reserved } = held.value;
   const { rerouter, memoryGate } = services;
   const url = call.doc.hasUrlFields === true ? call.request.url : undefined;
-  const check = () => checkJson(schema, bytes, parse, collected.value, url);
+  const type = call.request.headers.get("content-type");
+  const check = () => checkJson(schema, bytes, parse, collected.value, url, type);
   const checking = checkingBytes(schema, bytes);
   const workBytes = checking + handOverBytes(schema, bytes, checking);
   const tooMuch = memoryGate.tooLarge(checking);

@@ -83,8 +83,8 @@ const STEP_BYTES = 1 << 20;
 export type BatchSteps = Generator<undefined, Result<BatchRead, Refusal>>;
 
 /** Reads the body of a batch, and leaves it unchanged. It yields between the steps of a large one. */
-export function* readBatch(saved: Uint8Array): BatchSteps {
-  const utf8 = bodyAsUtf8(saved);
+export function* readBatch(saved: Uint8Array, contentType?: string | null): BatchSteps {
+  const utf8 = bodyAsUtf8(saved, contentType);
   if (!utf8.ok) return utf8;
   try {
     return yield* new BatchReader(utf8.value).read();

@@ -55,8 +55,9 @@ export function* readTransaction(
   saved: Uint8Array,
   recordBytesMax: number,
   stringBytesMax = recordBytesMax,
+  contentType?: string | null,
 ): Generator<number | undefined, TransactionRead> {
-  const utf8 = bodyAsUtf8(saved);
+  const utf8 = bodyAsUtf8(saved, contentType);
   if (!utf8.ok) return utf8;
   const bytes = utf8.value;
   const repeated = new RepeatedMember(bytes);

@@ -119,7 +119,7 @@ class BatchHandler implements WriteHandler {
   #read(request: Request, body: Uint8Array): Result<BatchRead, Refusal> | undefined {
     const begun = this.#large.get(request);
     if (begun !== undefined && "ok" in begun) return begun;
-    const steps = begun ?? readBatch(body);
+    const steps = begun ?? readBatch(body, request.headers.get("content-type"));
     const { value: read } = steps.next();
     if (begun !== undefined || read === undefined) this.#large.set(request, read ?? steps);
     return read;

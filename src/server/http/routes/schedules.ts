@@ -152,7 +152,7 @@ export class ScheduleWriter implements WriteHandler {
 
   take(slot: number, { request, params, body, grant }: WriteCall): Refusal | undefined {
     const { broker, config, waiters } = this.#services;
-    const made = this.#changeOf(params, body, grant, request.url);
+    const made = this.#changeOf(params, body, grant, request);
     if (!made.ok) return made.error;
     const change = made.value;
     // Setting and cancelling can be repeated without a key.
@@ -182,8 +182,9 @@ export class ScheduleWriter implements WriteHandler {
     params: Params,
     bytes: Uint8Array,
     grant: Grant,
-    url: string,
+    request: Request,
   ): Result<ScheduleChange, Refusal> {
+    const [url, type] = [request.url, request.headers.get("content-type")];
     const { broker, config } = this.#services;
     const op = this.#op;
     let sent: unknown;
@@ -192,7 +193,7 @@ export class ScheduleWriter implements WriteHandler {
       return sent;
     };
     const body: Result<InferOutput<typeof ScheduleBody>, Refusal> = op === "set"
-      ? checkJson(ScheduleBody, bytes, parse)
+      ? checkJson(ScheduleBody, bytes, parse, undefined, undefined, type)
       : succeed({});
     if (!body.ok) return body;
     const path = checkPath(SchedulePath, params);
@@ -200,7 +201,7 @@ export class ScheduleWriter implements WriteHandler {
     const place = { ...path.value, part: 0, guest: grant.guest };
     // Ignoring the field in the URL would fire what was to be skipped.
     if (op === "resume" && (bytes.length > 0 || /[?&]skip_missed\b/.test(url))) {
-      const how = checkJson(ResumeScheduleBody, bytes, undefined, undefined, url);
+      const how = checkJson(ResumeScheduleBody, bytes, undefined, undefined, url, type);
       return how.ok ? succeed({ op, ...place, skipsMissed: how.value.skip_missed }) : how;
     }
     if (op !== "set") return succeed({ op, ...place });

@@ -134,7 +134,9 @@ class Transactor implements WriteHandler {
     const begun = this.#large.get(request);
     if (begun !== undefined && "ok" in begun) return begun;
     const { recordBytesMax, messageBytesMax } = this.#services.config;
-    const reader = begun ?? readTransaction(body, recordBytesMax, messageBytesMax);
+    const reader =
+      begun ??
+      readTransaction(body, recordBytesMax, messageBytesMax, request.headers.get("content-type"));
     const { value: read, done } = reader.next();
     if (begun !== undefined || !done) this.#large.set(request, done ? read : reader);
     return read;

@@ -1,14 +1,13 @@
 // Turns the bytes of a JSON body into a value, and says why when that fails.
 
 import { relieveMemory } from "../../../base/lib/collector.ts";
-import { type JsonShape, measureJson } from "../../../base/lib/json-shape.ts";
+import type { JsonShape } from "../../../base/lib/json-shape.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { asUtf8, encodingNamed, UNICODE } from "../../../base/lib/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 
-/** How much of a body, a name or a parser's message a reply shows. */
+/** How much of a body or a parser's message a reply shows. */
 const CHARS_MAX = 64;
-const REPEATED_MAX = 20;
 
 const NOT_TEXT = refuse(
   "invalid_json",
@@ -57,20 +56,6 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^\s*\{\s*[“„”‘]/, ". It has typographic quotes: use straight ones"],
   [/^\w+=|^--/, ". It is a form: send a JSON object, with curl -d"],
 ];
-
-/** Warns about the members that a valid body has twice at its top: JSON keeps only the last. */
-export function repeatedMembers(bytes: Uint8Array): string[] {
-  const seen = new Set<string>();
-  const repeated = new Set<string>();
-  const body = asUtf8(bytes) ?? bytes;
-  measureJson(body, 0, ANY_SHAPE, (depth, start, end, after) => {
-    if (depth !== 1 || repeated.size === REPEATED_MAX) return after;
-    const name = decoder.decode(body.subarray(start + 1, Math.min(end - 1, start + CHARS_MAX)));
-    (seen.has(name) ? repeated : seen).add(name);
-    return after;
-  });
-  return Array.from(repeated, (name) => `Parameter ${name} is repeated: only the last one counts`);
-}
 
 /** Limits that all JSON is within. */
 export const ANY_SHAPE: JsonShape = {

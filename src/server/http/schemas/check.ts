@@ -123,6 +123,7 @@ export function checkPath<Schema extends ParameterSchema>(
  * @param parse Parses the body's text; throws when it is not JSON.
  * @param warnings See `checkParsed`.
  * @param url If given, its parameters count as fields of the body.
+ * @param contentType Only its charset counts.
  */
 export function checkJson<Out>(
   schema: v.GenericSchema<unknown, Out>,
@@ -130,8 +131,9 @@ export function checkJson<Out>(
   parse: (text: string) => unknown = JSON.parse,
   warnings?: string[],
   url?: string,
+  contentType?: string | null,
 ): Result<Out, Refusal> {
-  const utf8 = bodyAsUtf8(saved);
+  const utf8 = bodyAsUtf8(saved, contentType);
   if (!utf8.ok) return utf8;
   const bytes = utf8.value;
   const max = jsonLimitsOf(schema);

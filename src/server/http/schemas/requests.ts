@@ -334,7 +334,7 @@ export const CreateTopicBody = v.object({
     v.pipe(
       anyCase(v.picklist(PARTITIONERS, `must be one of ${PARTITIONERS.join(", ")}`)),
       v.description(
-        "The hash by which a key chooses its partition: `murmur2` as in Kafka's Java client, `crc32` as in librdkafka. It cannot change later. Default `xxhash32`.",
+        "The hash by which a key chooses its partition: `murmur2` as in Kafka's Java client, `crc32` as in librdkafka. It cannot change later. Default `murmur2`.",
       ),
     ),
   ),

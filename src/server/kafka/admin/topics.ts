@@ -94,7 +94,6 @@ function requestFor(call: Call, topic: ValueOf<typeof NEW_TOPIC>): TopicRequest 
     settings,
     replicas: factorOf(topic),
     mode: "sealed",
-    partitioner: "murmur2",
     expects: "missing",
   };
 }

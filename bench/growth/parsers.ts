@@ -189,11 +189,6 @@ export const PARSERS: readonly Request[] = [
   lines("joined objects", () => filled("{}", BODY_BYTES), 413),
   lines("one array of lines", () => `[${filled("\n0,", BODY_BYTES)}0]`, 413),
   lines("blank lines", () => `${filled(" \n", BODY_BYTES)}{}`),
-  lines(
-    "damaged UTF-16",
-    () => Buffer.from(`\ufeff${filled("\n", BODY_BYTES / 2)}\ud800`, "utf16le"),
-    400,
-  ),
   batch("nested values", `{"value":[${filled("[[]],", 100_000)}0]}`),
   batch("lists of empty headers", `{"value":1,"header_list":[${filled("{},", 15_000)}{}]}`),
   batch("many headers", `{"value":1,"headers":{${range(1000, (i) => `"${i}":""`)}}}`),

@@ -233,7 +233,7 @@ function createMonitor(
   bucket: OpenBucket | undefined,
   later: () => readonly [Broker | undefined, Renewal],
 ): Monitor {
-  const { config, hooks, issuer, queries, refusals, traffic } = serving;
+  const { config, hooks, issuer, lostReaders, queries, refusals, traffic } = serving;
   const broker = (): Broker | undefined => later()[0];
   const resources = () => {
     const { nodeBytes, bytes } = queries.counts.memory();
@@ -251,6 +251,7 @@ function createMonitor(
     broker,
     hooks,
     refusals,
+    lostReaders,
     issuer,
     traffic,
     resources,

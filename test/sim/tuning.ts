@@ -117,6 +117,8 @@ const BROKER: Choices<BrokerTuning> = {
   leavingKeysPerCheckMax: [1, 5],
   checksPerRenewal: [1, 3],
 
+  groupIdleMs: [3_600_000, 86_400_000],
+  idleGroupsNamed: [0, 1],
   groupRoundMs: [0, 1000],
   groupsPerCheckMax: [1, 3],
   busiestGroupsMax: [1, 2],

@@ -104,7 +104,11 @@ export const FEATURE = {
   cancelMarks: 7,
   /** Feature: an archive can be in the order of time (ADR 27). */
   timeArchives: 8,
+  /** Feature: a partition has marks that tell whether retention has deleted records there (`deletion-marks.ts`). */
+  deletionMarks: 9,
+  /** Feature: the settings of a queue say that its owner has chosen to let it lose jobs. */
+  lossyQueues: 9,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */
-export const FEATURE_LEVEL = 8;
+export const FEATURE_LEVEL = 9;

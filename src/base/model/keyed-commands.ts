@@ -49,6 +49,8 @@ export const KEYED_TABLE = {
   deadJob: 21,
   /** A cancelled job that its queue does not track (`cancel-mark.ts`). */
   cancelMark: 22,
+  /** What the deletions in a partition mean for its readers (`deletion-marks.ts`). */
+  deletionMarks: 23,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -18,6 +18,7 @@ import { atOnce } from "../../base/lib/later.ts";
 import type { Result } from "../../base/lib/result.ts";
 import type { BatchRequest } from "../../base/model/batch.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
+import type { DeletionMarks } from "../../base/model/deletion-marks.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { KvWrite } from "../../base/model/kv.ts";
 import type { EncodedBatch, ProduceRequest } from "../../base/model/produce.ts";
@@ -59,7 +60,6 @@ import { membershipOf } from "./membership-view.ts";
 import { joinPool } from "./memory-owners.ts";
 import { Producer } from "./produce.ts";
 import { type BatchNote, BatchProducer } from "./produce-batch.ts";
-import { jobsKeptMs } from "./queues/job-retention.ts";
 import { type QueueApi, Queues } from "./queues/queues.ts";
 import { whyNotReady } from "./readiness.ts";
 import type { RecordBatch, RecordSet } from "./record-batch.ts";
@@ -162,7 +162,7 @@ export class Broker {
     this.schedules = schedules;
     this.firings = new Firings(replica, schedules, rules, queues.firingRetries, tuning);
     this.#transactions = new Transactions({ ...common, keyValues, queues, schedules, keyShares });
-    this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
+    this.retentionPass = new RetentionPass({ replica, controls, rocket, queues, records }, tuning);
     const [producer, sequences] = [this.#producer, this.sequences];
     const deps = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
     this.kafkaTransactions = new KafkaTransactions({ ...deps, shares }, tuning);
@@ -281,6 +281,11 @@ export class Broker {
     return this.records.range(topicId, partition);
   }
 
+  /** What the deletions in a partition mean for a reader below its start offset; undefined if the log does not say. */
+  deletionMarks(topicId: number, partition: number): DeletionMarks | undefined {
+    return this.replica.state.deletionMarksOf(topicId, partition);
+  }
+
   /** The number of readable offsets from `from` up to `to` that are not aborted. Holes of compaction and of packs count. */
   recordCount(topicId: number, partition: number, from = 0, to = Infinity): number {
     return this.records.count(topicId, partition, from, to);
@@ -321,10 +326,6 @@ export class Broker {
   /** The retention limits (age and bytes) that are set for a topic, or with `RETENTION_ALL_TOPICS` for all; 0 means not set. */
   retention(topicId: number) {
     return this.replica.state.ruleAt(this.replica.state.byId(topicId), undefined);
-  }
-
-  jobsKeptMs(topicId: number, partition: number): number {
-    return jobsKeptMs(this.replica, topicId, partition);
   }
 
   /**

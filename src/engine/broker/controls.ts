@@ -21,6 +21,7 @@ import {
   removedBytesOf,
   type Topic,
 } from "../topics/mod.ts";
+import { floorCommands } from "./floors.ts";
 import { TOO_MANY } from "./settled.ts";
 
 /** The leader's decision on a request: an immediate answer, or commands to log and the answer to give once they are applied. */
@@ -34,8 +35,8 @@ export interface ControlLimits {
   readonly partitionsMax: number;
   /** Maximum number of consumer groups. A group counts once for each partition that it reads. */
   readonly groupsMax: number;
-  /** Milliseconds after which an unused consumer group expires; 0: never. */
-  readonly groupIdleMsMax: number;
+  /** Milliseconds after which any unused consumer group expires; 0: never. Undefined: only those that nobody can miss. */
+  readonly groupIdleMsMax: number | undefined;
   /** Maximum number of waiting requests that change topics, retention rules, start offsets or consumer groups. */
   readonly waitingMax: number;
   /** Maximum memory of all schedules and timers. */
@@ -250,8 +251,9 @@ export class Controls {
       if (startOffset <= oldStart) return { answer: succeed(NOTHING_DELETED) };
       const aborted = abortedCountOf(topic, partition, oldStart, startOffset);
       const deletedCount = startOffset - oldStart - aborted;
+      const floor = { partition, startOffset, bytesBelow };
       return {
-        commands: [{ kind: "floorRaised", topicId: topic.id, partition, startOffset, bytesBelow }],
+        commands: floorCommands(this.#replica.state, topic, floor, 0),
         outcome: () => succeed({ deletedCount, freedBytes: bytesBelow - oldBytes }),
       };
     }, topic.name);

@@ -3,7 +3,13 @@
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Replica } from "../replica/mod.ts";
-import { NO_RULE, noSuchPartition, type Topic } from "../topics/mod.ts";
+import {
+  NO_RULE,
+  noSuchPartition,
+  type RetentionRule,
+  type Topic,
+  UNLIMITED,
+} from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
 import type { RetentionPass } from "./retention-pass.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
@@ -44,14 +50,24 @@ export function deleteBefore(
   return Promise.resolve(succeed(rocket.deleteBefore(topic, partition, beforeOffset)));
 }
 
-/** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. */
+/** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. Exempt dead-letter topics stay exempt. */
 export function collect(
   { replica, retentionPass }: Dependencies,
   { maxAgeMs: ttlMs, maxBytes }: { readonly maxAgeMs: number; readonly maxBytes: number },
 ): Promise<Result<{ readonly sealedBytesAfter: number }, Refusal>> {
   const gate = replica.gate.refusal;
   if (gate !== undefined) return Promise.resolve(fail(gate));
+  const letters = new Set(Array.from(replica.state.queues.all(), (one) => one.settings.deadLetter));
+  const limitsOf = ({ name, rule, settings }: Topic): RetentionRule => {
+    if (settings.isKept) return NO_RULE;
+    const unlessSpared = (own: number, limit: number): number =>
+      own === UNLIMITED && letters.has(name) ? 0 : limit;
+    return {
+      ttlMs: unlessSpared(rule.ttlMs, ttlMs),
+      maxBytes: unlessSpared(rule.maxBytes, maxBytes),
+    };
+  };
   return retentionPass
-    .run(({ settings }) => (settings.isKept ? NO_RULE : { ttlMs, maxBytes }))
+    .run(limitsOf)
     .then((ran) => (ran.ok ? succeed({ sealedBytesAfter: replica.log.segmentBytes }) : ran));
 }

@@ -33,6 +33,7 @@ export type {
   SearchedState,
 } from "./queues/job-search.ts";
 export type { Totals as QueueTotals } from "./queues/job-totals.ts";
+export { type QueueRequest, safeSettingsOf } from "./queues/queue-setup.ts";
 export type { NamedQueueStatus, QueueStatus } from "./queues/queue-status.ts";
 export type { Stall } from "./queues/stalls.ts";
 export type { Portion, QueueName } from "./queues/waiting-workers.ts";

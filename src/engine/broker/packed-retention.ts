@@ -7,6 +7,7 @@ import { type FloorSearch, partitionKey } from "../log/mod.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
+import { floorCommands, recordsEndOf } from "./floors.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
 type Outcome = Promise<Result<undefined, Refusal>>;
@@ -107,8 +108,10 @@ export class PackedRetention {
       const { olderThanMs, dropToBytes, endOffset } = searchOf();
       const isDue = olderThanMs >= search.olderThanMs && dropToBytes >= search.dropToBytes;
       if (!isHigher() || !isDue || startOffset > endOffset) return { answer: DONE };
-      const floor = { topicId: topic.id, partition, startOffset, bytesBelow };
-      return { commands: [{ kind: "floorRaised", ...floor }], outcome: () => DONE };
+      const floor = { partition, startOffset, bytesBelow };
+      const recordsEnd = recordsEndOf(topic, partition, startOffset);
+      const commands = floorCommands(this.#replica.state, topic, floor, recordsEnd);
+      return { commands, outcome: () => DONE };
     });
   }
 }

@@ -11,21 +11,23 @@
 //    record that a work queue keeps. A search that ends in the bucket goes to `PackedRetention`.
 // 2. `#walk` runs all searches in one walk over the log.
 // 3. `#raise` writes the new start offsets. It checks each again first, because a limit may have
-//    been loosened, or a queue may have begun to keep records.
+//    been loosened, or a queue may have begun to keep records. It also marks where the deleted
+//    records end (`floors.ts`), which takes a read in a compacted topic.
 //
 // The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
 import type { Agenda } from "../../base/lib/agenda.ts";
 import { atOnce } from "../../base/lib/later.ts";
 import type { Result } from "../../base/lib/result.ts";
-import type { ControlCommand } from "../../base/model/command-codec.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
-import type { Replica } from "../replica/mod.ts";
+import type { Replica, Term } from "../replica/mod.ts";
 import { type RetentionRule, removedBytesOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
+import { floorCommands, readRecordsEnd, recordsEndOf } from "./floors.ts";
 import { leavesPacks, type PackedJob, PackedRetention } from "./packed-retention.ts";
 import type { Queues } from "./queues/queues.ts";
+import type { RecordReads } from "./record-reads.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
@@ -82,9 +84,8 @@ interface RetentionDependencies {
   readonly controls: Controls;
   readonly rocket: RocketTopics;
   readonly queues: Pick<Queues, "keptOffset">;
+  readonly records: Pick<RecordReads, "read">;
 }
-
-type FloorRaised = Extract<ControlCommand, { kind: "floorRaised" }>;
 
 /** Enforces retention by raising the start offsets of partitions. Runs one pass at a time. */
 export class RetentionPass {
@@ -93,6 +94,7 @@ export class RetentionPass {
   readonly #controls: Controls;
   readonly #rocket: RocketTopics;
   readonly #queues: RetentionDependencies["queues"];
+  readonly #records: RetentionDependencies["records"];
   readonly #packed: PackedRetention;
   readonly #agenda: Agenda;
   readonly #oldest = new Map<number, Oldest>();
@@ -104,8 +106,10 @@ export class RetentionPass {
   #overdueMs = 0;
   #newestFile = 0;
 
-  constructor({ replica, controls, rocket, queues }: RetentionDependencies, tuning: BrokerTuning) {
+  constructor(deps: RetentionDependencies, tuning: BrokerTuning) {
+    const { replica, controls, rocket, queues, records } = deps;
     this.#queues = queues;
+    this.#records = records;
     this.#replica = replica;
     this.#tuning = tuning;
     this.#controls = controls;
@@ -368,22 +372,47 @@ export class RetentionPass {
   #raise(pass: Pass): void {
     const floors = pass.floors.splice(0, this.#tuning.floorsPerEntryMax);
     pass.isWaiting = true;
+    const term = this.#replica.leadership.term();
+    const raised = this.#readEnds(term, floors).then((ends) => this.#submit(pass, floors, ends));
+    void term.outcomeOf(raised).then(() => {
+      pass.isWaiting = false;
+    });
+  }
+
+  /** Where the records end that each floor of a compacted topic deletes. */
+  async #readEnds(term: Term, floors: readonly Searched[]): Promise<Map<Searched, number>> {
+    const ends = new Map<Searched, number>();
+    const read = this.#records.read.bind(this.#records);
+    for (const floor of floors) {
+      const { topic, partition, search } = floor;
+      if (!topic.settings.mayHaveHoles) continue;
+      const end = readRecordsEnd(term, read, topic, partition, search.offset);
+      ends.set(floor, await term.after(end));
+    }
+    return ends;
+  }
+
+  #submit(
+    pass: Pass,
+    floors: readonly Searched[],
+    ends: ReadonlyMap<Searched, number>,
+  ): Promise<Result<undefined, Refusal>> {
+    const { state, time } = this.#replica;
     const done = { ok: true, value: undefined } as const;
-    const raised = this.#controls.submit(() => {
-      const nowMs = this.#replica.time.now();
-      const commands = floors.flatMap(({ topic, partition, search }): FloorRaised[] => {
+    return this.#controls.submit(() => {
+      const nowMs = time.now();
+      const commands = floors.flatMap((floor) => {
+        const { topic, partition, search } = floor;
         // The limits may have been loosened since the search, or a queue may have begun to keep records.
         const { offset: startOffset, bytesBelow, olderThanMs, dropToBytes } = search;
         const keptOffset = this.#queues.keptOffset(topic.id, partition);
         const due = searchOf(topic, partition, pass.limitsOf(topic, partition), nowMs, keptOffset);
         const isDue = due.olderThanMs >= olderThanMs && due.dropToBytes >= dropToBytes;
         if (!isDue || startOffset > keptOffset) return [];
-        return [{ kind: "floorRaised", topicId: topic.id, partition, startOffset, bytesBelow }];
+        const recordsEnd = ends.get(floor) ?? recordsEndOf(topic, partition, startOffset);
+        return floorCommands(state, topic, { partition, startOffset, bytesBelow }, recordsEnd);
       });
       return commands.length === 0 ? { answer: done } : { commands, outcome: () => done };
-    });
-    void raised.then(() => {
-      pass.isWaiting = false;
     });
   }
 }

@@ -7,6 +7,7 @@ import { REDRIVE_GROUP } from "../../base/model/queue.ts";
 import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import { NodeReports } from "./node-reports.ts";
+import { type Threats, threatsTo } from "./queues/job-retention.ts";
 import type { DeadLimit } from "./queues/kept-jobs.ts";
 import { deadCountOf, type QueueStatus } from "./queues/queue-status.ts";
 import type { Stall } from "./queues/stalls.ts";
@@ -56,6 +57,7 @@ export interface QueueFinding extends Reader {
   readonly hasDeadLetterTopic: boolean;
   /** Set if the limit of dead jobs is near, and this queue would be the first of its tenant to forget some. */
   readonly deadLimit: DeadLimit | undefined;
+  readonly threats: Threats | undefined;
   readonly lost: number;
   /** Only the leader has it. */
   readonly status: QueueStatus | undefined;
@@ -226,6 +228,7 @@ export class Survey {
       deadKept: queue.dead.size,
       hasDeadLetterTopic: deadLetter !== "",
       deadLimit: this.broker.queues.deadLimitNear(queue),
+      threats: threatsTo(this.broker.replica, queue, topic),
       lost: queue.total("lostCount"),
       status,
       free: seen?.free ?? 0,

@@ -43,6 +43,10 @@ export interface BrokerTuning {
   readonly checksPerRenewal: number;
 
   // -- thresholds of the periodic scan that deletes idle consumer groups and picks the busiest groups for metrics
+  /** Milliseconds without a commit or a read after which a group is idle, unless the operator has chosen a time. */
+  readonly groupIdleMs: number;
+  /** How many of a topic's idle groups a problem names. */
+  readonly idleGroupsNamed: number;
   /** Milliseconds between the starts of two scans for idle consumer groups, and the number of groups scanned per step. */
   readonly groupRoundMs: number;
   readonly groupsPerCheckMax: number;
@@ -288,6 +292,8 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   youngKeysMs: 3_600_000,
   checksPerRenewal: 20,
 
+  groupIdleMs: 2_592_000_000,
+  idleGroupsNamed: 5,
   groupRoundMs: 60_000,
   groupsPerCheckMax: 1000,
   busiestGroupsMax: 500,

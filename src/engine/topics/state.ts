@@ -30,6 +30,11 @@ import {
   RETENTION_ALL_TOPICS,
 } from "../../base/model/command-codec.ts";
 import { decodeMarks } from "../../base/model/compaction-marks.ts";
+import {
+  type DeletionMarks,
+  decodeDeletionMarks,
+  deletionMarksAddress,
+} from "../../base/model/deletion-marks.ts";
 import { FEATURE_LEVEL } from "../../base/model/features.ts";
 import { isOfGroup, noteOf } from "../../base/model/group-commands.ts";
 import { isJobTable } from "../../base/model/job-key.ts";
@@ -155,6 +160,12 @@ export class TopicsState {
   committedIn(topicId: number, partition: number, group: Uint8Array): number {
     const nextOffset = this.#byId.get(topicId)?.writtenOffset[partition] ?? 0;
     return Math.min(this.groups.get(topicId, partition, group), nextOffset - 1);
+  }
+
+  /** Undefined until the first deletion in the partition at `FEATURE.deletionMarks`. */
+  deletionMarksOf(topicId: number, partition: number): DeletionMarks | undefined {
+    const value = this.keyed.get(deletionMarksAddress(topicId, partition));
+    return value && decodeDeletionMarks(value);
   }
 
   /** The retention rule that applies to a partition. */

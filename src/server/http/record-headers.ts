@@ -13,7 +13,6 @@ import {
 import type { PlainRecord } from "../../base/model/produce.ts";
 import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../base/model/queue.ts";
 import { TRACE_HEADERS } from "../../base/model/trace-headers.ts";
-import type { WriteBroker } from "./services.ts";
 
 /** The name and the value of a record header. */
 export type HeaderPair = [string, string];
@@ -111,20 +110,4 @@ export function recordHeadersOf(
 export function delayHeaderOf({ delayMs, notBeforeMs }: Delay): HeaderPair | undefined {
   if (delayMs >= 0) return [DELAY_HEADER, `${delayMs}`];
   return notBeforeMs >= 0 ? [NOT_BEFORE_HEADER, `${notBeforeMs}`] : undefined;
-}
-
-/**
- * A warning if retention deletes a delayed record before it is due; otherwise undefined.
- * @param partition -1: any partition.
- */
-export function delayWarning(
-  broker: Pick<WriteBroker, "topic" | "jobsKeptMs">,
-  name: string,
-  partition: number,
-  { delayMs, notBeforeMs }: Delay,
-): string | undefined {
-  const topic = broker.topic(name);
-  const keptMs = topic === undefined ? Infinity : broker.jobsKeptMs(topic.id, partition);
-  if ((delayMs >= 0 ? delayMs : notBeforeMs - Date.now()) < keptMs) return undefined;
-  return `Topic ${name} keeps records for ${keptMs} ms, so this one may be deleted before it is due: raise ttl_ms, or set "retain":true on the queues`;
 }

@@ -195,6 +195,7 @@ export class HttpServer implements NodeListener {
       /** The requests of each webhook. */
       hooks: services.hooks.counts,
       refusals: services.refusals,
+      lostReaders: services.lostReaders,
       /** Number of requests forwarded to the leader, by outcome. */
       forwarded: services.forwarder?.counts,
       /** Returns the records and bytes that were written to and read from a topic through this node. */

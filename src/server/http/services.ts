@@ -16,7 +16,7 @@ import type { Waiters } from "./waiters.ts";
 /** The broker methods for writes of records and keys. An HTTP thread forwards these writes to the main thread. */
 export type WriteBroker = Pick<
   BrokerApi,
-  "topic" | "produce" | "writeKey" | "writeGate" | "readBarrier" | "createTopic" | "jobsKeptMs"
+  "topic" | "produce" | "writeKey" | "writeGate" | "readBarrier" | "createTopic"
 >;
 
 /** The dependencies of the routes that write records and keys. */

@@ -22,7 +22,7 @@ import type {
   Vitals,
 } from "../../base/model/vitals.ts";
 import { type Broker, Survey } from "../../engine/broker/mod.ts";
-import type { Hooks, Refusals, Traffic } from "../serving/mod.ts";
+import type { Hooks, LostReaders, Refusals, Traffic } from "../serving/mod.ts";
 import { type AccessReadings, AccessWatch } from "./access-problems.ts";
 import { type BucketReadings, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
@@ -39,6 +39,7 @@ import {
   worstFirst,
 } from "./problems.ts";
 import { QueueHistory } from "./queue-history.ts";
+import { problemsOfIdleGroups, problemsOfLostReaders } from "./reader-problems.ts";
 import { problemsOfRefusals } from "./refusal-problems.ts";
 import { Rounds } from "./rounds.ts";
 import { TableWatch } from "./table-problems.ts";
@@ -61,6 +62,7 @@ interface MonitorSources {
   readonly traffic: Traffic;
   readonly hooks?: Hooks;
   readonly refusals?: Refusals;
+  readonly lostReaders?: LostReaders;
   readonly issuer?: { readonly trouble: string | undefined } | undefined;
   readonly access?: AccessReadings;
   readonly bucket?: BucketReadings | undefined;
@@ -242,19 +244,21 @@ export class Monitor {
     return [
       ...problemsOfMemory(node, broker.shares.pool, this.resourcesOf(leaderId)?.memoryBytesMax),
       ...problemsOfIdempotency(node, broker),
+      ...problemsOfIdleGroups(broker),
       ...this.#tables.problemsOf(node, broker, this.#nowMs),
     ];
   }
 
   #problemsOfServices({ broker, node: reports }: Survey, wallMs: number): Problem[] {
     const node = reports.own.nodeId;
-    const { bucket, hooks, issuer, refusals } = this.#sources;
+    const { bucket, hooks, issuer, lostReaders, refusals } = this.#sources;
     return [
       ...problemsOfDuplicates(node, broker),
       ...problemsOfClock(node, broker),
       ...problemsOfListeners(node, broker),
       ...problemsOfHooks(node, hooks, broker, wallMs),
       ...problemsOfRefusals(node, refusals?.review() ?? []),
+      ...problemsOfLostReaders(node, lostReaders?.review() ?? []),
       ...problemsOfIssuer(node, issuer?.trouble),
       ...(this.#access?.problemsOf(node) ?? []),
       ...(bucket ? problemsOfBucket(node, bucket) : []),

@@ -34,15 +34,18 @@ export const KINDS = {
   oidc_keys_failing: ["warning", "operating/logins#signing-keys-jwks"],
   consumer_stopped: ["warning", "operating/monitoring#consumer-lag-stopped-and-slow-consumers"],
   lag_growing: ["warning", "operating/monitoring#consumer-lag-stopped-and-slow-consumers"],
+  reader_lost_records: ["critical", "concepts/topics#readers-that-retention-has-passed"],
+  idle_groups: ["warning", "concepts/topics#idle-groups"],
   queue_stuck: ["warning", "operating/monitoring#stuck-jobs"],
   transaction_open: ["warning", "operating/monitoring#consumers-get-no-messages-open-transactions"],
   duplicates_differ: ["warning", "operating/monitoring#problems"],
   dead_letters: ["warning", "concepts/queues#dead-jobs-and-the-dead-letter-queue-dlq"],
   queue_blocked: ["critical", "concepts/queues#retries-and-backoff-when-a-job-or-worker-fails"],
-  dead_jobs_near_limit: ["warning", "concepts/queues#dead-jobs-and-the-dead-letter-queue-dlq"],
+  dead_jobs_near_limit: ["warning", "concepts/queues#queues-that-can-lose-jobs"],
   retention_blocked: ["warning", "concepts/queues#retention-delete-finished-jobs"],
-  jobs_dropped: ["warning", "concepts/queues#dead-jobs-and-the-dead-letter-queue-dlq"],
-  jobs_lost: ["critical", "concepts/queues#retention-delete-finished-jobs"],
+  jobs_at_risk: ["warning", "concepts/queues#queues-that-can-lose-jobs"],
+  jobs_dropped: ["warning", "concepts/queues#queues-that-can-lose-jobs"],
+  jobs_lost: ["critical", "concepts/queues#queues-that-can-lose-jobs"],
   log_clock_ahead: ["warning", "reference/cluster-rules#clocks-and-clock-skew"],
   schedule_refused: ["critical", "concepts/webhooks#missed-and-refused-firings"],
   writes_refused: ["warning", "concepts/senders#when-events-are-refused-or-left-out"],
@@ -82,6 +85,12 @@ export const worstFirst = (problems: readonly Problem[]): Problem[] =>
 /** A number with its noun: 1 job, 1,200 jobs. `Intl` would load its tables into the node for this. */
 export const counted = (count: number, one: string, many = `${one}s`): string =>
   `${String(count).replace(/\B(?=(\d{3})+$)/g, ",")} ${count === 1 ? one : many}`;
+
+const NAME_CHARS_MAX = 100;
+
+/** A name that a client has chosen, cut to a length that suits a message. */
+export const shortened = (name: string): string =>
+  name.length > NAME_CHARS_MAX ? `${name.slice(0, NAME_CHARS_MAX).toWellFormed()}…` : name;
 
 /** A size in MiB or GiB. */
 export const size = (bytes: number): string =>

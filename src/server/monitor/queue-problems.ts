@@ -1,5 +1,5 @@
-// Words the problems of a queue that uses up what all queues share: the limit of dead jobs, or the disk. Each text continues
-// the sentence "Queue send of mail …".
+// Words the problems of a queue that can lose jobs, or that uses up what all queues share: the limit of dead jobs, or the
+// disk. Each text continues the sentence "Queue send of mail …".
 
 import type { QueueFinding, Survey } from "../../engine/broker/mod.ts";
 import { counted, size } from "./problems.ts";
@@ -7,6 +7,23 @@ import { counted, size } from "./problems.ts";
 /** Retained records matter from this size on, and from this share of the space that is left for records. Also in `alerts.yml`. */
 const RETAINED_BYTES_MIN = 16 << 20;
 const RETAINED_SHARE_MIN = 0.1;
+
+/** The text of `jobs_at_risk`; undefined if the queue does not have that problem. */
+export function threatsInWords(queue: QueueFinding): string | undefined {
+  const { topic, name, threats, deadKept, hasDeadLetterTopic } = queue;
+  if (threats === undefined) return undefined;
+  const { unfinished, dead, letters } = threats;
+  const names = `${topic} ${shellWord(name)}`;
+  const options = `${unfinished ? " --retain" : ""}${hasDeadLetterTopic ? "" : ` --dead-letter ${topic}.dead`}`;
+  const steps = [
+    options !== "" && `\`ayder queue create ${names}${options}\``,
+    letters !== undefined &&
+      `\`ayder topics set ${letters} --setting retention.ms=-1 --setting retention.bytes=-1\``,
+    dead && deadKept > 0 && `\`ayder queue retry ${names}\` for the jobs that are dead already`,
+  ];
+  const kinds = [unfinished && "unfinished", (dead || letters !== undefined) && "dead"];
+  return `can lose its ${kinds.filter(Boolean).join(" and ")} jobs to retention. Run ${steps.filter(Boolean).join(", and ")}`;
+}
 
 /** The text of `dead_jobs_near_limit`; undefined if the queue does not have that problem. */
 export function deadLimitInWords(queue: QueueFinding): string | undefined {

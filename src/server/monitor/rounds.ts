@@ -14,8 +14,8 @@ import type {
 } from "../../engine/broker/mod.ts";
 import type { Traffic } from "../serving/mod.ts";
 import { ABANDONED_MS, Pace, STUCK_MS_MIN } from "./pace.ts";
-import { counted, PROBLEMS_MAX, problem, worstFirst } from "./problems.ts";
-import { deadLimitInWords, retainedInWords } from "./queue-problems.ts";
+import { counted, PROBLEMS_MAX, problem, shortened, worstFirst } from "./problems.ts";
+import { deadLimitInWords, retainedInWords, threatsInWords } from "./queue-problems.ts";
 
 const ROUND_MS_MIN = 1000;
 /** The work of one tick, which takes about a millisecond, is done in parts. */
@@ -27,7 +27,6 @@ const RATE_MIN = 0.05;
 /** Progress is followed for so many groups (about 400 bytes each), of those that were used within so many hours. */
 const GROUPS_MAX = 10_000;
 const IDLE_HOURS_MAX = 24;
-const NAME_CHARS_MAX = 100;
 /** An open transaction is a problem once it is older than the default timeout of Kafka's producers. */
 const TRANSACTION_MS_MAX = 60_000;
 
@@ -312,6 +311,8 @@ export class Rounds {
     const lost = known.lost.to(queue.lost, this.#nowMs);
     const dropped = known.dropped.to(queue.dropped, this.#nowMs);
     const [deadLimit, retained] = [deadLimitInWords(queue), retainedInWords(queue, this.#survey)];
+    const threats = threatsInWords(queue);
+    if (threats !== undefined) say("jobs_at_risk", threats);
     if (deadLimit !== undefined) say("dead_jobs_near_limit", deadLimit);
     if (retained !== undefined) say("retention_blocked", retained);
     if (letters > 0) say("dead_letters", `has ${counted(letters, "dead job")}`);
@@ -363,6 +364,3 @@ function averaged(rate: number, count: number, elapsedMs: number): number {
   const next = rate + ((1000 * count) / elapsedMs - rate) * (1 - Math.exp(-elapsedMs / RATE_MS));
   return next < RATE_MIN ? 0 : next;
 }
-
-const shortened = (name: string): string =>
-  name.length > NAME_CHARS_MAX ? `${name.slice(0, NAME_CHARS_MAX).toWellFormed()}…` : name;

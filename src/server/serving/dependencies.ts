@@ -13,6 +13,7 @@ import type { Completions } from "./completions.ts";
 import type { Hooks } from "./hooks.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { LongPolls } from "./long-polls.ts";
+import type { LostReaders } from "./lost-records.ts";
 import type { MemoryGate } from "./memory-gate.ts";
 import type { Permits } from "./permits.ts";
 import type { PollScheduler } from "./poll-scheduler.ts";
@@ -30,6 +31,7 @@ export interface ServingDependencies {
   readonly audit: Audit;
   readonly hooks: Hooks;
   readonly refusals: Refusals;
+  readonly lostReaders: LostReaders;
   /** The scopes of the tokens, with their shares of the node's tables and budgets. */
   readonly shares: Shares;
   readonly alarms: Alarms;

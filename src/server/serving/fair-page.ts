@@ -18,6 +18,8 @@ export interface PagePart {
   nextOffset: number;
   /** The partition's end offset at the time of the last read. */
   endOffset: number;
+  /** Whether the page may pass records that are deleted while it is read. Otherwise it ends before them, for the next read to judge. */
+  maySkip: boolean;
 }
 
 /** Encodes the records of a page for one protocol. */
@@ -209,7 +211,8 @@ export class FairPage<T> {
   #append(quota: Quota, batch: RecordBatch): boolean {
     const { part } = quota;
     part.endOffset = batch.nextOffset;
-    // Skip records that retention has deleted since the previous read.
+    if (part.nextOffset < batch.startOffset && !part.maySkip) return false;
+    part.maySkip = false;
     part.nextOffset = Math.max(part.nextOffset, batch.startOffset);
     for (const slice of batch.slices) {
       cursor.open(slice).skipTo(part.nextOffset);

@@ -4,12 +4,12 @@ import { limits } from "../../base/config/mod.ts";
 import type { Result } from "../../base/lib/result.ts";
 import { fail } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
-import { refuse } from "../../base/model/errors.ts";
 import type { Joining, MemberAssignment, Seat } from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import type { PagePart } from "./fair-page.ts";
 import type { Grant } from "./grant.ts";
 import type { Subscribe } from "./long-polls.ts";
+import { hasLost, type ReadStart } from "./lost-records.ts";
 import type { Claim } from "./permits.ts";
 import { outcomeOf, type PinnedTopic } from "./pinned-topic.ts";
 import { type ReaderClass, readerClassFor } from "./poll-scheduler.ts";
@@ -30,8 +30,8 @@ export interface FetchRequest {
   readonly offset: number | undefined;
   readonly offsets: ReadonlyMap<number, number> | undefined;
   readonly sinceMs: number | undefined;
-  /** Whether an offset that retention has removed is refused. */
-  readonly isStrict: boolean;
+  /** True: any deleted offset is refused. False: none is. Undefined: only that of a reader which has lost a record. */
+  readonly isStrict: boolean | undefined;
   readonly limit: number;
   readonly minCount: number | undefined;
   readonly waitMs: number;
@@ -48,6 +48,8 @@ export interface FetchRequest {
 export interface Fetched {
   readonly topic: PinnedTopic;
   readonly parts: readonly PagePart[];
+  /** The partitions in which the page starts behind the wanted offset, which was deleted. */
+  readonly skipped: readonly number[];
   /** What a member holds. */
   readonly share?: MemberAssignment | undefined;
 }
@@ -64,6 +66,8 @@ interface Poll<T> {
   readonly wantedRecords: number;
   /** When the long poll ends even with too few records (`linger_ms`). Set when the first record is available. */
   lingerEndMs: number | undefined;
+  /** Whether the leader has confirmed that this node is up to date. */
+  isConfirmed: boolean;
   /** Set at the first wait. */
   claim?: Claim;
   /** Set once a member has joined. */
@@ -78,16 +82,6 @@ interface Known {
   readonly offsets: readonly number[];
 }
 
-/** The refusal of an offset whose record was deleted by retention. */
-export const offsetRemoved = (offset: number, firstOffset: number): Refusal =>
-  refuse(
-    "offset_out_of_range",
-    `Offset ${offset} was removed by retention: the first is ${firstOffset}`,
-    {
-      first_offset: firstOffset,
-    },
-  );
-
 /**
  * Waits for the records that a request wants. Returns no promise when it need not wait.
  * @param answer Called in the turn in which the offsets were found, or for a member once they are confirmed; with
@@ -101,8 +95,9 @@ export function fetchRecords<T>(
   const { waitMs, lingerMs, limit, confirmMs } = request;
   const endMs = waitMs === 0 ? 0 : performance.now() + Math.min(waitMs, limits.LONG_POLL_MS_MAX);
   const wantedRecords = Math.min(request.minCount ?? (lingerMs === undefined ? 1 : limit), limit);
-  const poll: Poll<T> = { request, answer, endMs, wantedRecords, lingerEndMs: undefined };
-  if (confirmMs === undefined) return beginInTurn(services, poll);
+  const isConfirmed = confirmMs !== undefined;
+  const poll = { request, answer, endMs, wantedRecords, lingerEndMs: undefined, isConfirmed };
+  if (!isConfirmed) return beginInTurn(services, poll);
   // Confirm that this node is up to date before looking up the topic: another node may already have a topic that is missing
   // here.
   return services.broker
@@ -202,26 +197,56 @@ function pollPartitions<T>(
 ): Answer<T> {
   const { request } = poll;
   const parts: PagePart[] = [];
+  const skipped: number[] = [];
   let available = 0;
   for (const [i, partition] of partitions.entries()) {
     const { startOffset, nextOffset } = topic.partition(partition);
     const offset = offsets[i] ?? -1;
-    if (request.isStrict && offset >= 0 && offset < startOffset)
-      return fail(offsetRemoved(offset, startOffset));
-    // Do not count deleted records, below the partition's start offset, as available. This also holds with the `strict` parameter.
+    const maySkip = offset < 0 || !(request.isStrict ?? request.sinceMs === undefined);
+    if (!maySkip && offset < startOffset) {
+      const start = startOf(request, topic, partition, offset);
+      if (request.isStrict || hasLost(services.broker, start))
+        return refuseStart(services, poll, start, startOffset);
+    }
+    if (offset >= 0 && offset < startOffset) skipped.push(partition);
     const from = Math.max(offset, startOffset);
     available += topic.recordCount(partition, from);
-    parts.push({ partition, nextOffset: from, endOffset: nextOffset });
+    parts.push({ partition, nextOffset: from, endOffset: nextOffset, maySkip });
   }
   const wanted = { topicId: topic.id, offsets };
   const waiting = waitForMore(services, poll, topic, wanted, parts, available);
   if (waiting !== undefined) return waiting;
-  const answer = answerOf(services, poll, { topic, parts, share });
+  const answer = answerOf(services, poll, { topic, parts, skipped, share });
   if (!(answer instanceof Promise)) return answer;
   // A consumer follows the topic's name, so a page that is overtaken begins again with a new handle.
   return outcomeOf(answer).then((page) =>
     page.ok ? page.value : pollTopic(services, poll, wanted),
   );
+}
+
+function startOf(
+  request: FetchRequest,
+  { id: topicId }: PinnedTopic,
+  partition: number,
+  offset: number,
+): ReadStart {
+  const asked = request.offsets?.get(partition) ?? request.offset ?? request.sinceMs;
+  return { topicId, partition, offset, group: asked === undefined ? request.group : undefined };
+}
+
+/** A follower may not know yet that a group was moved past its loss, so it first catches up. */
+function refuseStart<T>(
+  services: ServingDependencies,
+  poll: Poll<T>,
+  start: ReadStart,
+  startOffset: number,
+): Answer<T> {
+  if (start.group === undefined || poll.isConfirmed)
+    return fail(services.lostReaders.refuse(start, startOffset));
+  poll.isConfirmed = true;
+  return services.broker
+    .readBarrier(services.config.writeTimeoutMs)
+    .then((confirmed) => (confirmed.ok ? begin(services, poll) : confirmed));
 }
 
 /** Builds the page. That of a member first waits for the leader's confirmation, because a later leader accepts its commit. */

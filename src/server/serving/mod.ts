@@ -20,7 +20,7 @@ export { Completions, WAITER_BITS, type WriteOwner } from "./completions.ts";
 export { newestDeadJobs } from "./dead-jobs.ts";
 export type { ServingDependencies } from "./dependencies.ts";
 export { FairPage, type PagePart, type PageVisitor } from "./fair-page.ts";
-export { type Fetched, fetchRecords, offsetRemoved } from "./fetch.ts";
+export { type Fetched, fetchRecords } from "./fetch.ts";
 export {
   Grant,
   groupRefusal,
@@ -38,12 +38,14 @@ export { type HookFault, Hooks } from "./hooks.ts";
 export { searchJobs } from "./job-search.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal, Subscribe } from "./long-polls.ts";
+export { type LostReader, type LostReaders, mayHaveLost } from "./lost-records.ts";
 export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES, type Step } from "./memory-gate.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { Claim, Permit, Use } from "./permits.ts";
 export { Overtaken, outcomeOf, type PinnedSet, PinnedTopic, type SetRead } from "./pinned-topic.ts";
 export { type ReaderClass, readerClassFor, readerClassOf } from "./poll-scheduler.ts";
 export { readChunk } from "./query-records.ts";
+export { setQueue } from "./queue-creation.ts";
 export { type Counted, limitRanges } from "./range-limits.ts";
 export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";
 export { Refusals, type RefusedWrites, type Trouble } from "./refusals.ts";

@@ -16,6 +16,7 @@ import type { ServingDependencies } from "./dependencies.ts";
 import { Hooks } from "./hooks.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LongPolls } from "./long-polls.ts";
+import { LostReaders } from "./lost-records.ts";
 import { MemoryGate } from "./memory-gate.ts";
 import { OidcIssuer } from "./oidc-issuer.ts";
 import { Permits } from "./permits.ts";
@@ -61,6 +62,7 @@ export class Serving implements ServingDependencies {
   readonly audit: Audit;
   readonly hooks: Hooks;
   readonly refusals: Refusals;
+  readonly lostReaders = new LostReaders(() => this.broker);
   readonly shares: Shares;
   readonly alarms = new Alarms();
   readonly admission: Admission;

@@ -63,6 +63,8 @@ const DRAWS: Record<string, number> = {
   storedTransfers: cluster.zstd,
   sortedArchives: cluster.sorting,
   timeArchives: cluster.sorting,
+  deletionMarks: cluster.retention,
+  lossyQueues: cluster.queues,
   // Only `ayder repair` writes it, for a stopped node. Every seed of its property test repairs.
   repairs: 1,
 };

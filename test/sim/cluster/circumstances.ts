@@ -14,7 +14,7 @@ import { withSchedules } from "./schedules.ts";
 import { withWideTopics } from "./sorts.ts";
 
 const KIB = 1024;
-/** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3, 4, 5, 6 and 7. */
+/** The feature levels before and after an upgrade. Releases have the levels 0 and 2 to 8. */
 const UPGRADES = [
   { from: 0, to: FEATURE_LEVEL },
   { from: 2, to: 3 },
@@ -24,6 +24,7 @@ const UPGRADES = [
   { from: 5, to: FEATURE_LEVEL },
   { from: 6, to: FEATURE_LEVEL },
   { from: 7, to: FEATURE_LEVEL },
+  { from: 8, to: FEATURE_LEVEL },
 ];
 
 /** Draws the complete plan of a seed. */

@@ -109,17 +109,17 @@ export function tailTests(client: () => ContractClient): void {
       expect(text.trimEnd()).toBe(body);
     });
 
-    test("an offset that retention removed is refused", async () => {
+    test("an offset that an operator has deleted is skipped, unless the tail is strict", async () => {
       const topic = await client().topic();
       await client().produce(topic, "a", "b", "c");
       await client().post("/broker/delete-before", { topic, partition: 0, before_offset: 2 });
 
-      const path = `/broker/tail/${topic}/0?offset=1`;
+      const path = `/broker/tail/${topic}/0?offset=1&strict=1`;
       const refusal = await client().refused(client().get(path), "offset_out_of_range");
 
       expect(refusal.first_offset).toBe(2);
-      const response = await open(topic, "offset=-1");
-      expect(await readUntil(response, (seen) => seen.includes("id: "))).toContain("id: 2\n");
+      const response = await open(topic, "offset=1");
+      expect(await readUntil(response, (seen) => seen.includes("data: "))).toContain("id: 2\n");
     });
 
     test("a tail ends with an event when the topic is deleted", async () => {

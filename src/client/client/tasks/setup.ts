@@ -13,7 +13,7 @@ export const RETENTION_MS = 7 * DAY_MS;
 const RETRY_MS_MIN = 500;
 /** Unlike 0, this also overrides a rule for all topics. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
-const DEAD: QueueSettings = { maxAttempts: 5, backoffMs: [0], retain: true };
+const DEAD: QueueSettings = { maxAttempts: 5, backoffMs: [0], retain: true, deadLetter: null };
 /** Each task counts its own attempts and pauses. Those of the queue hold after a crash. */
 const LIVE: QueueSettings = {
   order: "key",

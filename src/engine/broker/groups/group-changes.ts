@@ -10,7 +10,7 @@ import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from ".
 import { settled, TOO_MANY } from "../settled.ts";
 import { GroupCommits } from "./group-commits.ts";
 import type { Committer, GroupMembers } from "./group-members.ts";
-import type { GroupRounds } from "./group-rounds.ts";
+import type { GroupRounds, RangeOf } from "./group-rounds.ts";
 
 /** A partition number, and an offset in that partition. */
 export interface PartitionOffset {
@@ -60,12 +60,6 @@ const NOTHING_COMMITTED: Committed = { committedOffset: undefined, isIgnored: fa
 type Answer<T> = Promise<Result<T, Refusal>>;
 
 const refused = (refusal: Refusal): Answer<never> => Promise.resolve(fail(refusal));
-
-/** Returns the readable offset range of a partition. */
-export type RangeOf = (
-  topicId: number,
-  partition: number,
-) => { readonly startOffset: number; readonly nextOffset: number };
 
 /** Handles offset commits, offset resets and deletions of consumer groups on the leader. */
 export class GroupChanges {

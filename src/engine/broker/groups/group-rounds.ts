@@ -1,6 +1,7 @@
 // Scans all consumer groups periodically, a batch of them at each timer tick. The leader deletes groups that are no longer
-// used: consumers that take a new group name for each run leave an unused group behind every time. Every node also finds
-// the busiest groups, which get their own metrics.
+// used: consumers that take a new group name for each run leave an unused group behind every time. By default it deletes
+// only those whose readers could not tell, and counts the other idle ones. Every node also finds the busiest groups, which
+// get their own metrics.
 
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { FEATURE } from "../../../base/model/features.ts";
@@ -13,13 +14,32 @@ import { BusiestGroups } from "./busiest-groups.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { KafkaCoordinator } from "./kafka-coordinator.ts";
 
+/** Returns the readable offset range of a partition. */
+export type RangeOf = (
+  topicId: number,
+  partition: number,
+) => { readonly startOffset: number; readonly nextOffset: number };
+
+/** The idle groups of one topic that keep their commits. */
+interface KeptGroups {
+  count: number;
+  /** The first few. */
+  readonly names: string[];
+}
+
 /** Scans consumer groups in rounds: expires idle groups and finds the busiest ones. */
 export class GroupRounds {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #groupCommits: GroupCommits;
   readonly #kafka: KafkaCoordinator;
+  readonly #rangeOf: RangeOf;
   readonly #idleHoursMax: number;
+  /** Whether an idle group expires whatever its reader would lose or get again. */
+  readonly #expiresAny: boolean;
+  /** By topic id, as the leader's last scan of each topic has found them. */
+  readonly kept = new Map<number, KeptGroups>();
+  #keptSoFar: KeptGroups = { count: 0, names: [] };
   /** Ids of the topics that the current scan of consumer groups has not finished. */
   #topicIds: number[] = [];
   /** Name of the last consumer group scanned. The next tick continues after this name. */
@@ -31,12 +51,13 @@ export class GroupRounds {
   /** The current hour by the log's clock, cached at each timer tick so that consume requests need not read the clock. */
   #hour: number;
 
-  /** @param idleMsMax Milliseconds without a commit or a read after which a consumer group expires; 0: never. */
+  /** @param idleMsMax See `ControlLimits.groupIdleMsMax`. */
   constructor(
     replica: Replica,
     groupCommits: GroupCommits,
     kafka: KafkaCoordinator,
-    idleMsMax: number,
+    rangeOf: RangeOf,
+    idleMsMax: number | undefined,
     tuning: BrokerTuning,
   ) {
     this.#replica = replica;
@@ -45,7 +66,9 @@ export class GroupRounds {
     this.#kafka = kafka;
     this.busiest = new BusiestGroups(tuning.busiestGroupsMax);
     this.#hour = hourOf(replica.time.now());
-    this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
+    this.#idleHoursMax = Math.ceil((idleMsMax ?? tuning.groupIdleMs) / GROUP_HOUR_MS);
+    this.#expiresAny = idleMsMax !== undefined;
+    this.#rangeOf = rangeOf;
   }
 
   /** Marks a consumer group as active because a consumer reads under its name. The activity is written to the log only a few times per idle timeout. */
@@ -72,6 +95,7 @@ export class GroupRounds {
       if (nowMs - this.#lastRoundMs < groupRoundMs) return;
       this.#lastRoundMs = nowMs;
       this.busiest.endRound();
+      for (const id of this.kept.keys()) if (state.groups.sizeOf(id) === 0) this.kept.delete(id);
       this.#topicIds = Array.from(state.topics(), ({ id }) => id).filter(
         (id) => state.groups.sizeOf(id) > 0,
       );
@@ -98,10 +122,14 @@ export class GroupRounds {
     let name: Uint8Array | undefined;
     let partitions: number[] = [];
     let isIdle = false;
+    let isNeeded = false;
     let hasMembers = false;
     const inUse: { readonly name: Uint8Array; readonly partition: number }[] = [];
     const finish = (): void => {
-      if (name !== undefined && isIdle) idle.push({ name, partitions });
+      if (name === undefined || !isIdle) return;
+      if (!isNeeded) idle.push({ name, partitions });
+      else if (this.#keptSoFar.count++ < this.#tuning.idleGroupsNamed)
+        this.#keptSoFar.names.push(decodeText(name));
     };
     const unknown: { readonly name: Uint8Array; readonly partition: number }[] = [];
     const topic = state.byId(topicId)?.name ?? "";
@@ -115,6 +143,7 @@ export class GroupRounds {
         }
         name = slot.name.slice();
         partitions = [];
+        isNeeded = false;
         const text = decodeText(name);
         // Kafka's members read without naming their group, so their heartbeats count as its use.
         hasMembers = this.#kafka
@@ -131,9 +160,13 @@ export class GroupRounds {
       if (hasMembers) inUse.push({ name, partition: slot.partition });
       if (slot.hour === 0) unknown.push({ name, partition: slot.partition });
       isIdle &&= slot.hour > 0 && hoursBetween(slot.hour, hour) >= this.#idleHoursMax;
+      isNeeded ||= isIdle && !this.#expiresAny && this.#isNeeded(topicId, slot);
     }
     if (isOver) {
       finish();
+      if (this.#keptSoFar.count > 0) this.kept.set(topicId, this.#keptSoFar);
+      else this.kept.delete(topicId);
+      this.#keptSoFar = { count: 0, names: [] };
       this.#topicIds.shift();
       this.#after = undefined;
     } else this.#after = name;
@@ -149,6 +182,20 @@ export class GroupRounds {
       this.#replica.logger.info("groups_expired", { topic, groups });
     }
     return Math.max(1, examined);
+  }
+
+  /** Whether a reader without this commit would get records again, or would not be told of those that it has lost. */
+  #isNeeded(
+    topicId: number,
+    {
+      partition,
+      committedOffset,
+    }: { readonly partition: number; readonly committedOffset: number },
+  ): boolean {
+    const topic = this.#replica.state.byId(topicId);
+    const { startOffset, nextOffset } = this.#rangeOf(topicId, partition);
+    if (topic?.mode !== "sealed") return startOffset < nextOffset;
+    return Math.min(startOffset, committedOffset + 1) < (topic.reservedOffset[partition] ?? 0);
   }
 
   /** Deletes an idle consumer group. Returns false if a consumer has just used the group again, or an open transaction does. */

@@ -9,10 +9,10 @@ import type { Topic } from "../../topics/mod.ts";
 import type { ControlLimits } from "../controls.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Coordinator } from "./coordinator.ts";
-import { GroupChanges, type RangeOf } from "./group-changes.ts";
+import { GroupChanges } from "./group-changes.ts";
 import { GroupCommits } from "./group-commits.ts";
 import { GroupMembers } from "./group-members.ts";
-import { GroupRounds } from "./group-rounds.ts";
+import { GroupRounds, type RangeOf } from "./group-rounds.ts";
 import { GroupStore } from "./group-store.ts";
 import { KafkaCoordinator } from "./kafka-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
@@ -44,7 +44,14 @@ export function groupServicesOf(
     },
   );
   const commits = new GroupCommits(replica, shares, groupsMax, tuning.groupNotesBytesMax);
-  const rounds = new GroupRounds(replica, commits, kafkaCoordinator, groupIdleMsMax, tuning);
+  const rounds = new GroupRounds(
+    replica,
+    commits,
+    kafkaCoordinator,
+    rangeOf,
+    groupIdleMsMax,
+    tuning,
+  );
   const members = new GroupMembers(
     { replica, commits, rounds, coordinator, kafka: kafkaCoordinator, store, shares },
     tuning,

@@ -1,8 +1,14 @@
-// How queues and retention meet: how long retention leaves an unsettled job alone, and which job of a queue with `retain`
+// How queues and retention meet: which jobs retention can delete, and which job of a queue with `retain`
 // keeps records on the disk beyond their retention.
 
 import type { Replica } from "../../replica/mod.ts";
-import type { Budget, Queue, Topic } from "../../topics/mod.ts";
+import {
+  type Budget,
+  type Queue,
+  type RetentionRule,
+  type Topic,
+  UNLIMITED,
+} from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { isKeyPaused } from "./pauses.ts";
@@ -28,14 +34,32 @@ export interface Retained {
 
 const NOTHING: Retained = { retainedBytes: 0, retainingJob: undefined };
 
-/** Milliseconds after which retention may delete an unsettled job; `Infinity`: never. Partition -1: in any partition. */
-export function jobsKeptMs({ state }: Replica, topicId: number, partition: number): number {
-  const topic = state.byId(topicId);
-  const queues = [...state.queues.all(topicId)];
-  const isRetained = queues.length > 0 && queues.every(({ settings }) => settings.isRetaining);
-  if (topic === undefined || isRetained) return Infinity;
-  const partitions = partition < 0 ? Array.from(topic.nextOffset.keys()) : [partition];
-  return Math.min(...partitions.map((at) => state.ruleOf(topic, at).ttlMs || Infinity));
+/** The jobs of a queue that a retention rule can delete, although nobody has chosen that for the queue. */
+export interface Threats {
+  readonly unfinished: boolean;
+  /** Those that the queue keeps itself, or would keep. */
+  readonly dead: boolean;
+  /** Set if the rule for all topics limits its dead-letter topic. */
+  readonly letters: string | undefined;
+}
+
+const isLimit = (limit: number): boolean => limit > 0 && limit < UNLIMITED;
+const limits = ({ ttlMs, maxBytes }: RetentionRule): boolean => isLimit(ttlMs) || isLimit(maxBytes);
+
+/** Undefined if the queue's jobs are safe. */
+export function threatsTo({ state }: Replica, queue: Queue, topic: Topic): Threats | undefined {
+  const { isLossy, isRetaining, deadLetter } = queue.settings;
+  if (isLossy) return undefined;
+  const isLimited = topic.nextOffset.some((_, partition) => limits(state.ruleOf(topic, partition)));
+  const [letters, all] = [state.byName(deadLetter), state.ruleAt(undefined, undefined)];
+  const inherits =
+    letters?.settings.isKept === false &&
+    ((letters.rule.ttlMs === 0 && isLimit(all.ttlMs)) ||
+      (letters.rule.maxBytes === 0 && isLimit(all.maxBytes)));
+  const unfinished = isLimited && !isRetaining;
+  const dead = isLimited && (deadLetter === "" || queue.dead.size > 0);
+  if (!unfinished && !dead && !inherits) return undefined;
+  return { unfinished, dead, letters: inherits ? deadLetter : undefined };
 }
 
 /** The offset of a queue's oldest unsettled job in a partition, or a lower one if `budget` runs out. The next call continues. */

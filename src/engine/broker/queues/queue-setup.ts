@@ -19,6 +19,12 @@ import type { Controls } from "../controls.ts";
 import type { GroupMembers } from "../groups/group-members.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import {
+  defaultLettersRefusal,
+  lettersRefusal,
+  type MayUse,
+  sparing,
+} from "./dead-letter-topic.ts";
 import { adminRefusal, NO_VERBS } from "./queue-admin.ts";
 
 /** A request to make a consumer group a work queue, or to change the queue's settings. */
@@ -29,7 +35,19 @@ export interface QueueRequest {
   readonly settings: Partial<QueueSettings>;
   /** Whether a new work queue starts at the topic's oldest record, or delivers only future records. */
   readonly from: "earliest" | "latest";
+  /** What a new queue has in place of omitted settings. */
+  readonly defaults?: Partial<QueueSettings>;
+  /** Undefined: the client has all rights. */
+  readonly may?: MayUse;
 }
+
+/** The settings with which a queue loses no job, whatever the retention of its topic. */
+export const safeSettingsOf = (topic: string): Partial<QueueSettings> => ({
+  isRetaining: true,
+  deadLetter: `${topic}.dead`,
+});
+
+const ALL_RIGHTS: MayUse = () => true;
 
 const USUAL: QueueSettings = {
   leaseMs: 30_000,
@@ -77,6 +95,8 @@ export class QueueSetup {
     topic: name,
     group,
     settings: asked,
+    defaults,
+    may = ALL_RIGHTS,
   }: QueueRequest): Result<
     { readonly topic: Topic; readonly known: Queue | undefined; readonly settings: QueueSettings },
     Refusal
@@ -86,7 +106,11 @@ export class QueueSetup {
     const topic = state.byName(name);
     if (topic === undefined || topic.isBeingDeleted) return fail(noSuchTopic(name));
     const known = state.queues.byName(topic.id, group);
-    const settings = { ...(known?.settings ?? USUAL), ...asked };
+    const isLossy =
+      (asked.deadLetter === "" || ("isRetaining" in asked && !asked.isRetaining)) &&
+      state.featureLevel >= FEATURE.lossyQueues;
+    const before = known?.settings ?? { ...USUAL, ...defaults };
+    const settings: QueueSettings = { ...before, ...asked, ...(isLossy && { isLossy }) };
     if (settings.isRetaining && state.featureLevel < FEATURE.queueReturns)
       return fail(CANNOT_RETAIN);
     if (settings.isCoalescing && !settings.isOrderedByKey)
@@ -95,9 +119,12 @@ export class QueueSetup {
       (settings.isCoalescing ?? settings.coalesceHeader ?? settings.leasedMax) !== undefined;
     if (hasVerbs && state.featureLevel < FEATURE.queueVerbs) return fail(NO_VERBS);
     const hasLimits = (settings.timeoutMs ?? settings.rate) !== undefined;
+    const isDefault = !known && asked.deadLetter === undefined && settings.deadLetter !== "";
     const refusal =
       (hasLimits ? adminRefusal(this.#replica) : undefined) ??
-      this.#refusalOf(topic, group, known, settings);
+      this.#refusalOf(topic, group, known, settings) ??
+      (asked.deadLetter ? lettersRefusal(state, topic, asked.deadLetter, may) : undefined) ??
+      (isDefault ? defaultLettersRefusal(state, topic, settings.deadLetter, may) : undefined);
     return refusal === undefined ? succeed({ topic, known, settings }) : fail(refusal);
   }
 
@@ -105,7 +132,7 @@ export class QueueSetup {
     request: QueueRequest,
   ): Promise<Result<{ readonly isNew: boolean; readonly settings: QueueSettings }, Refusal>> {
     const { state } = this.#replica;
-    const { topic: topicName, group, from } = request;
+    const { topic: topicName, group, from, may = ALL_RIGHTS } = request;
     return this.#controls.submit(() => {
       const planned = this.plan(request);
       if (!planned.ok) return { answer: planned };
@@ -121,8 +148,11 @@ export class QueueSetup {
         ...FIRST_POSITION,
         nextOffset,
       })).filter(({ nextOffset }) => nextOffset > 0);
+      // Only once, so that an operator can subject the topic to the general rule again.
+      const { deadLetter } = settings;
+      const isSparing = deadLetter !== known?.settings.deadLetter && may("full", deadLetter);
       return {
-        commands: [set, ...positions],
+        commands: [...(isSparing ? sparing(state.byName(deadLetter)) : []), set, ...positions],
         outcome: () => succeed({ isNew: known === undefined, settings }),
       };
     }, topicName);
@@ -142,13 +172,6 @@ export class QueueSetup {
         `Topic ${topic.name} is kept in memory only: it cannot have a work queue`,
       );
     if (topic.settings.mayHaveHoles) return compactedTopic(topic.name, "have a work queue");
-    if (state.byName(settings.deadLetter)?.settings.mayHaveHoles === true)
-      return compactedTopic(settings.deadLetter, "take dead letters");
-    if (settings.deadLetter === topic.name)
-      return refuse(
-        "invalid_parameter",
-        "dead_letter must be another topic than that of the queue",
-      );
     if (known !== undefined)
       return known.settings.isOrderedByKey === settings.isOrderedByKey
         ? undefined

@@ -92,7 +92,7 @@ export interface JobInQueue {
 export type QueueApi = Pick<
   Queues,
   | "set"
-  | "refusalOf"
+  | "plan"
   | "delete"
   | "has"
   | "show"
@@ -208,10 +208,9 @@ export class Queues {
     return this.#setup.set(request);
   }
 
-  /** Why `set` would refuse a request now. */
-  refusalOf(request: QueueRequest): Refusal | undefined {
-    const planned = this.#setup.plan(request);
-    return planned.ok ? undefined : planned.error;
+  /** What `set` would do with a request now. */
+  plan(request: QueueRequest): ReturnType<QueueSetup["plan"]> {
+    return this.#setup.plan(request);
   }
 
   /** Deletes a work queue. Its jobs stay in the topic. Fails with `not_found` if there is no such queue. */

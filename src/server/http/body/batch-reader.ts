@@ -34,8 +34,6 @@ import { EVENT_TIME_RULE } from "../schemas/times.ts";
 /** The records of a batch. */
 export interface BatchRead {
   readonly records: readonly (BatchRecord | Refusal)[];
-  /** The longest delay of each kind among the records; -1: none. */
-  readonly longest: Delay;
 }
 
 const MEMBERS = [
@@ -97,7 +95,6 @@ export function* readBatch(saved: Uint8Array, contentType?: string | null): Batc
 /** The state of reading one body. */
 class BatchReader {
   readonly #json: JsonScanner;
-  readonly #longest = { delayMs: -1, notBeforeMs: -1 };
   /** The first mistake in the current record. */
   #refusal: Refusal | undefined;
   /** One bit for each of `MEMBERS` that the current record has. */
@@ -135,7 +132,7 @@ class BatchReader {
       }
     }
     json.end();
-    return records === undefined ? fail(NO_RECORDS) : succeed({ records, longest: this.#longest });
+    return records === undefined ? fail(NO_RECORDS) : succeed({ records });
   }
 
   #record(): BatchRecord | Refusal {
@@ -326,9 +323,6 @@ class BatchReader {
   }
 
   #delayed(delay: Delay, headers: Uint8Array | undefined): Uint8Array {
-    const longest = this.#longest;
-    longest.delayMs = Math.max(longest.delayMs, delay.delayMs);
-    if (delay.delayMs < 0) longest.notBeforeMs = Math.max(longest.notBeforeMs, delay.notBeforeMs);
     const pair = delayHeaderOf(delay);
     const first = encodeHeaders(pair === undefined ? [] : [pair]);
     return headers === undefined ? first : Buffer.concat([first, headers]);

@@ -10,6 +10,7 @@ import type { RecordBatch } from "../../../engine/broker/mod.ts";
 import {
   ColdPartitions,
   holdTopic,
+  mayHaveLost,
   outcomeOf,
   type PinnedSet,
   type PinnedTopic,
@@ -38,6 +39,8 @@ export interface TailRequest {
   /** Whether the stream ends with the records that are last when it begins. */
   readonly hasEnd: boolean;
   readonly isBase64: boolean;
+  /** True: any deleted offset ends the stream. False: none does. Undefined: only a lost record does. */
+  readonly isStrict: boolean | undefined;
   /** Set if the same request would start elsewhere later, because it names no offset. */
   readonly isRelative: boolean;
 }
@@ -147,9 +150,9 @@ export class TailSource implements StreamSource {
     const topic = this.#topic;
     // One record can wake thousands of streaming reads, each of which checks all partitions, so run the check through the read scheduler.
     const next = topic && (await this.#services.reading.run(() => this.#readable(topic)));
-    // Retention deleted records before the client read them: end the stream. The client learns the first readable offset when it resumes.
-    if (next === "removed") return this.end("offset_out_of_range");
-    if (topic === undefined || !next?.length) return undefined;
+    // The client learns the lost range when it resumes.
+    if (next === "removed") return this.end("offset_out_of_range", true);
+    if (topic === undefined || !next?.length) return this.#isComplete ? "poll again" : undefined;
     await this.#services.replyMemory.waitForHeadroom(this.#request.scope);
     const piece = await this.#read(topic, next);
     return typeof piece === "string" ? this.end(piece, true) : (piece ?? "poll again");
@@ -161,10 +164,11 @@ export class TailSource implements StreamSource {
     const parts: number[] = [];
     for (let i = 0; i < length; i++) {
       const part = (this.#turn + i) % length;
+      const range = topic.partition(this.#partitionOf(part));
+      if (!this.#skipTo(topic, part, Math.min(range.startOffset, this.#endOf(part))))
+        return "removed";
       const offset = this.#offsets[part] as number;
       if (offset >= this.#endOf(part)) continue;
-      const range = topic.partition(this.#partitionOf(part));
-      if (offset < range.startOffset) return "removed";
       // A partition that has left the packs makes room for another, so all are asked before any is passed over.
       this.#cold.isWaiting(topic, this.#partitionOf(part), offset);
       if (offset < range.nextOffset) parts.push(part);
@@ -173,6 +177,20 @@ export class TailSource implements StreamSource {
       (part) =>
         !this.#cold.isWaiting(topic, this.#partitionOf(part), this.#offsets[part] as number),
     );
+  }
+
+  /** Moves a partition past its deleted offsets, which end at `firstOffset`. Returns false if the stream must end instead. */
+  #skipTo({ id: topicId }: PinnedTopic, part: number, firstOffset: number): boolean {
+    const offset = this.#offsets[part] as number;
+    if (offset >= firstOffset) return true;
+    const { broker, lostReaders } = this.#services;
+    const start = { topicId, partition: this.#partitionOf(part), offset };
+    if (this.#request.isStrict ?? mayHaveLost(broker, start)) {
+      lostReaders.refuse(start, firstOffset);
+      return false;
+    }
+    this.#offsets[part] = firstOffset;
+    return true;
   }
 
   #endOf(part: number): number {
@@ -306,7 +324,7 @@ export class TailSource implements StreamSource {
   #append(topic: PinnedTopic, writer: RecordWriter, batch: RecordBatch, part: number): void {
     const before = this.#offsets[part] as number;
     writer.ofPartition(this.#partitionOf(part));
-    // Records were deleted before the client read them. Send nothing: the next call detects the gap and ends the stream instead of skipping them.
+    // Records were deleted before the client read them. Send nothing: the next call judges the gap.
     if (before < batch.startOffset) return;
     const { form } = this.#request;
     const traffic = this.#services.traffic.of(topic.id);

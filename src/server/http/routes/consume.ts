@@ -101,7 +101,7 @@ function consume(
     offset: query.offset,
     offsets: query.offsets,
     sinceMs: since.value,
-    isStrict: query.strict === true,
+    isStrict: query.strict,
     limit: query.limit ?? limits.CONSUME_RECORDS_DEFAULT,
     minCount: query.min_count,
     waitMs: waitMsOf(call.grant, query.wait_ms ?? 0),
@@ -174,9 +174,10 @@ function reply(
     );
   }
   const before = parts.map(({ nextOffset }) => nextOffset);
-  // The consume reply also lists the next offset of partitions whose start the request set: it cannot be derived from the
-  // group's committed offsets.
+  // The consume reply also lists the next offset of partitions whose start the request set, or was deleted: it cannot be derived
+  // from the group's committed offsets.
   const isAsked = ({ partition }: PagePart): boolean =>
+    fetched.skipped.includes(partition) ||
     query.offsets?.has(partition) === true ||
     (query.offset ?? query.since ?? query.since_ms) !== undefined;
   return replyWithPage(services, scope, fetched, query, () => {

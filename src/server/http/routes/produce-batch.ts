@@ -12,7 +12,6 @@ import {
 } from "../../serving/mod.ts";
 import { type BatchRead, type BatchSteps, readBatch } from "../body/batch-reader.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
-import { delayWarning } from "../record-headers.ts";
 import { type ReplyMaker, resultsReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
 import { BatchBody, BatchQuery, BatchReply } from "../schemas/batch.ts";
@@ -84,8 +83,6 @@ class BatchHandler implements WriteHandler {
       createTopicFor(this.#services, slot, name, again, timeoutMs);
       return "later";
     }
-    this.#warnOfDelays(name, read.value);
-    if (query.warnings !== undefined) waiters.warn(slot, query.warnings);
     // A batch alone must fit, even where the limit is the size of one body.
     const held = Math.min(
       resultsBytes(read.value),
@@ -123,15 +120,6 @@ class BatchHandler implements WriteHandler {
     const { value: read } = steps.next();
     if (begun !== undefined || read === undefined) this.#large.set(request, read ?? steps);
     return read;
-  }
-
-  #warnOfDelays(name: string, { longest }: BatchRead): void {
-    if (longest.delayMs < 0 && longest.notBeforeMs < 0) return;
-    const { broker } = this.#services;
-    const warning =
-      delayWarning(broker, name, -1, longest) ??
-      delayWarning(broker, name, -1, { ...longest, delayMs: -1 });
-    if (warning !== undefined) this.#query.warn([warning]);
   }
 }
 

@@ -18,7 +18,7 @@ import { type Lines, mayDecode, splitLines } from "../body/ndjson.ts";
 import { cleanLines } from "../body/saved-lines.ts";
 import { failed } from "../failures.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
-import { delayHeaderOf, delayWarning, recordHeadersOf } from "../record-headers.ts";
+import { delayHeaderOf, recordHeadersOf } from "../record-headers.ts";
 import { batchReply, singleReply } from "../reply/replies.ts";
 import type { Params, Route, RouteDoc } from "../route.ts";
 import { ProduceBatchReply, ProduceReply } from "../schemas/replies.ts";
@@ -166,8 +166,6 @@ class ProduceHandler implements WriteHandler {
       produce.ranges = undefined;
       produce.count = 1;
     }
-    const warning = delay && delayWarning(broker, topicName, query.partition, query);
-    if (warning !== undefined) query.warn([warning]);
     if (query.warnings !== undefined) waiters.warn(slot, query.warnings);
     waiters.mark(slot, this.#isBatch ? batchReply : singleReply, query.hasTiming);
     waiters.extend(slot, timeoutMs);

@@ -9,7 +9,7 @@ import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { QueueSettings } from "../../../base/model/queue.ts";
 import { shownSettings } from "../../../base/model/shown-queue.ts";
 import type { QueueStatus } from "../../../engine/broker/mod.ts";
-import { createOnDemand, groupRefusal, topicRefusal } from "../../serving/mod.ts";
+import { groupRefusal, setQueue, topicRefusal } from "../../serving/mod.ts";
 import { guarded } from "../guarded.ts";
 import { operationRoute } from "../operation.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
@@ -154,10 +154,6 @@ async function set(
   if (!path.ok) return path;
   const { topic, group } = path.value;
   const { dead_letter: deadLetter, order, rate, from = "earliest" } = body;
-  // The queue writes its dead letters with this right, whoever works on it.
-  const refusal = topicRefusal(call.grant, "write", deadLetter ?? topic);
-  if (refusal !== undefined) return fail(refusal);
-  const { broker, deadlines } = services;
   const settings = {
     ...(body.lease_ms !== undefined && { leaseMs: body.lease_ms }),
     ...(body.max_attempts !== undefined && { attemptsMax: body.max_attempts }),
@@ -173,15 +169,7 @@ async function set(
     ...(body.max_leased !== undefined && { leasedMax: body.max_leased ?? undefined }),
     ...(rate !== undefined && { rate: rate ? { max: rate.max, perMs: rate.per_ms } : undefined }),
   };
-  const request = { topic, group, settings, from };
-  if (typeof deadLetter === "string" && broker.topic(deadLetter) === undefined) {
-    // A request that is refused must leave no topic behind.
-    const bad = broker.leaderGate() ?? broker.queues.refusalOf(request);
-    if (bad !== undefined) return fail(bad);
-    const created = await createOnDemand(services, deadLetter, { mode: "sealed" });
-    if (!created.ok) return created;
-  }
-  const done = await deadlines.bound(broker.queues.set(request));
+  const done = await setQueue(services, call.grant, { topic, group, settings, from });
   if (!done.ok) return done;
   const { isNew, settings: now } = done.value;
   return succeed(jsonReply({ ok: true, created: isNew, ...shownSettings(now) }));

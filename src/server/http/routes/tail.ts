@@ -6,8 +6,8 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import {
   findReadable,
+  mayHaveLost,
   noTopic,
-  offsetRemoved,
   outcomeOf,
   type PinnedTopic,
   partitionsOf,
@@ -154,6 +154,7 @@ async function tail(
     form,
     hasEnd,
     isBase64: encoding === "b64",
+    isStrict: query.strict,
     isRelative: !hasEnd && query.offset === undefined && !call.request.headers.get("last-event-id"),
   };
   const source = new TailSource(services, request, start.value);
@@ -174,11 +175,11 @@ async function startOf(
 ): Promise<Result<TailStart, Refusal>> {
   const wanted = await wantedOf(services, call, path, query);
   if (!wanted.ok) return wanted;
-  const start = findStart(services, call, wanted.value, false);
+  const start = findStart(services, call, wanted.value, query.strict, false);
   if (!start.ok || start.value !== "unsure") return start as Result<TailStart, Refusal>;
   const confirmed = await services.broker.readBarrier(services.config.writeTimeoutMs);
   if (!confirmed.ok) return confirmed;
-  return findStart(services, call, wanted.value, true) as Result<TailStart, Refusal>;
+  return findStart(services, call, wanted.value, query.strict, true) as Result<TailStart, Refusal>;
 }
 
 async function wantedOf(
@@ -240,6 +241,7 @@ function findStart(
   services: HttpServices,
   call: Call,
   { path, offsetOf, isResumed }: Wanted,
+  isStrict: boolean | undefined,
   isSure: boolean,
 ): Result<TailStart | "unsure", Refusal> {
   const gate = readGate(services);
@@ -252,6 +254,7 @@ function findStart(
   const ranges = partitionsOf(topic, path.partition).map((partition) => {
     const { startOffset, nextOffset } = topic.partition(partition);
     return {
+      partition,
       startOffset,
       end: topic.writtenOffset(partition),
       wanted: offsetOf(partition) ?? nextOffset,
@@ -259,11 +262,12 @@ function findStart(
   });
   if (isResumed && ranges.some(({ wanted, end }) => wanted > end))
     return succeed(isSure ? fromStart(topic, ranges) : "unsure");
-  const removed = ranges.find(
-    ({ wanted, startOffset }) =>
-      wanted >= 0 && wanted < startOffset && !(isResumed && wanted === 0),
-  );
-  if (removed !== undefined) return fail(offsetRemoved(removed.wanted, removed.startOffset));
+  for (const { partition, wanted: offset, startOffset } of ranges) {
+    if (offset < 0 || offset >= startOffset || (isResumed && offset === 0)) continue;
+    const start = { topicId: topic.id, partition, offset };
+    if (isStrict ?? (offset === 0 || mayHaveLost(services.broker, start)))
+      return fail(services.lostReaders.refuse(start, startOffset));
+  }
   const offsets = ranges.map(({ wanted, startOffset }) => Math.max(wanted, startOffset));
   return succeed({ topic, offsets });
 }

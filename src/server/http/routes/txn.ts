@@ -22,12 +22,12 @@ import {
   topicRefusal,
   valueBytesMaxOf,
 } from "../../serving/mod.ts";
-import { BAD_VALUE, contentOf, delayOf, failedPart, recordOf } from "../body/record-parts.ts";
+import { BAD_VALUE, contentOf, failedPart, recordOf } from "../body/record-parts.ts";
 import { clockWarnings, scheduleChangesOf, timerWarnings } from "../body/schedule-parts.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { isKey } from "../key-path.ts";
-import { delayWarning, HEADERS_RULE } from "../record-headers.ts";
+import { HEADERS_RULE } from "../record-headers.ts";
 import { noteRecords } from "../refused-writes.ts";
 import { type ReplyMaker, transactionReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
@@ -105,7 +105,6 @@ class Transactor implements WriteHandler {
       this.#tooLarge(transaction) ??
       (query.value.wide_headers === true ? undefined : wideHeaders(read.value));
     if (refusal !== undefined) return refusal;
-    const warnings = warningsOf(broker, read.value.produce ?? []);
     let outcome: TransactionOutcome = { raftIndex: 0, produced: [], cas: [] };
     const maker: ReplyMaker = (_first, _count, _partition, _index, synced, duplicate, timed) => {
       if (duplicate !== DUPLICATE.yes) {
@@ -122,7 +121,6 @@ class Transactor implements WriteHandler {
     return broker.transact(waiters.taken(slot, undefined), transaction, (came) => {
       outcome = came;
       waiters.warn(slot, [
-        ...warnings,
         ...timerWarnings(transaction.schedules ?? [], came.scheduled),
         ...clockWarnings(transaction.schedules ?? [], broker.clockAheadMs()),
       ]);
@@ -170,17 +168,6 @@ function oversize(
     max_bytes: bytesMax,
     got_bytes: value.length,
   });
-}
-
-type ProducePart = NonNullable<v.InferOutput<typeof TransactionBody>["produce"]>[number];
-
-/** The warnings about records that retention may delete before they are due, each once. */
-function warningsOf(broker: HttpServices["broker"], parts: readonly ProducePart[]): string[] {
-  const warnings = parts.flatMap((part) => {
-    const delay = delayOf(part);
-    return (delay && delayWarning(broker, part.topic, part.partition ?? -1, delay)) ?? [];
-  });
-  return [...new Set(warnings)];
 }
 
 /** Refuses headers that keep their limit in characters, but not in bytes. */

@@ -19,7 +19,7 @@ import {
   partitionInPath,
   word,
 } from "./parameters.ts";
-import { count, yes } from "./replies.ts";
+import { count, RecordReply, yes } from "./replies.ts";
 import { GroupPath } from "./requests.ts";
 
 const LEASE_MS_MIN = 100;
@@ -68,7 +68,7 @@ export const QueueBody = v.object({
   dead_letter: v.optional(
     v.nullable(
       nameInBody(
-        "Topic that gets copies of the messages that are given up. It is created if necessary. `null`, the default: the queue keeps them while their records exist.",
+        "Topic that gets copies of the messages that are given up. It is created if necessary, and exempt from the retention rule for all topics. Default: the queue's topic with `.dead`. `null`: the queue keeps them only while their records exist.",
       ),
     ),
   ),
@@ -76,7 +76,7 @@ export const QueueBody = v.object({
     v.pipe(
       v.boolean("must be true or false"),
       v.description(
-        "`true`: retention keeps every record that the queue has not settled, and all after it in its partition. Default `false`.",
+        "`true`: retention keeps every record that the queue has not settled, and all after it in its partition. Default `true`.",
       ),
     ),
   ),
@@ -427,7 +427,10 @@ const job = {
   value: jobPart,
   value_b64: jobPart,
   value_bytes: count,
-  headers: v.optional(described(v.record(v.string(), v.string()), "The first small ones.")),
+  headers: v.optional(
+    described(v.record(v.string(), v.string()), "The first small ones that are UTF-8."),
+  ),
+  header_list: RecordReply.entries.header_list,
   attempts: described(count, "How often it was handed out."),
   cancelled: v.optional(described(yes, "A leased job that is discarded when its lease ends.")),
   merged_from: v.optional(

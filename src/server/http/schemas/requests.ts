@@ -167,6 +167,10 @@ const since = {
   ),
 };
 
+const strictRead = flag(
+  "By default, a read from a commit or from an offset above 0 is refused if retention has deleted a record that it would have got. `0`: go on at the first readable offset. `1`: refuse every deleted offset.",
+);
+
 const consumed = {
   ...since,
   limit: atMost(
@@ -195,9 +199,7 @@ const consumed = {
     "Maximum bytes of keys, headers and values in the reply, up to 16 MiB. The first record is always returned. Default 4 MiB.",
   ),
   ...localConsistency,
-  strict: flag(
-    "`1`: refuse an `offset` whose record was deleted by retention, instead of starting at the first readable offset.",
-  ),
+  strict: strictRead,
 };
 
 /** URL parameters of a consume request for one partition. */
@@ -225,6 +227,7 @@ export const ConsumeTopicQuery = v.object({
 });
 
 const tailed = {
+  strict: strictRead,
   ...since,
   access_token: tokenInUrl(),
   encoding: word(

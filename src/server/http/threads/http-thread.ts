@@ -8,7 +8,7 @@
 // - A write of records or keys is parsed here, and `RemoteBroker` sends it on as numbers and bytes.
 // - A commit, a lease or a settlement is checked here, and sent as an operation.
 // - Any other request is passed whole. So are the writes that need the main thread's knowledge:
-//   when the node accepts no writes, the topic is not known here, or the record has a delay.
+//   when the node accepts no writes, or the topic is not known here.
 //
 // Under load, the frames of one pass of the event loop are published together. `#take` receives the
 // outcomes and the replies. Tokens, certificates and the stop arrive as messages instead.
@@ -67,9 +67,6 @@ type Serve = (route: Route, request: Request, params: Params) => Response | Prom
 
 /** Matches key-value URLs whose namespace needs no percent-decoding. The main thread routes all other key-value URLs. */
 const PLAIN_KEY_URL = /^https?:\/\/[^/]+\/kv\/([\w.:-]+)\/[^/?]/;
-
-/** Matches writes with a delay. The main thread answers them, because only it knows the retention that may need a warning. */
-const DELAYED_URL = /[?&](?:delay|not)(?:_|%5f)/i;
 
 const HOOK_URL = /^https?:\/\/[^/]+\/hooks\/([^/?]+)\/?(?:\?|$)/;
 
@@ -303,7 +300,7 @@ export class HttpThread {
   }
 
   #produce(route: Route, request: Request, { topic = "" }: Params): Response | Promise<Response> {
-    if (this.#broker.knows(topic) && this.#isOrdinary(request) && !DELAYED_URL.test(request.url))
+    if (this.#broker.knows(topic) && this.#isOrdinary(request))
       return withCors(this.#config.corsOrigins, request, route.serve(request, { topic }));
     return this.#requests.pass(request).then((reply) => {
       if (reply.ok && !this.#broker.knows(topic)) this.#broker.ask(topic);

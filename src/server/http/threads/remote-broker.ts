@@ -78,11 +78,6 @@ export class RemoteBroker implements WriteBroker {
     this.#send();
   }
 
-  // An HTTP thread passes writes with a delay to the main thread.
-  jobsKeptMs(): number {
-    return Infinity;
-  }
-
   writeGate(): undefined {
     return undefined;
   }

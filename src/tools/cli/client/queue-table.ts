@@ -48,7 +48,11 @@ export const QUEUE_COMMAND = {
     },
   ],
   options: {
-    retain: { summary: "Retention keeps the jobs that are not settled.", actions: ["create"] },
+    retain: {
+      summary: "Retention keeps the jobs that are not settled, as in a new queue.",
+      actions: ["create"],
+    },
+    "no-retain": { summary: "Retention also deletes jobs that have not run.", actions: ["create"] },
     origin: {
       summary: "Only jobs that came from this topic.",
       actions: ["redrive"],
@@ -107,9 +111,13 @@ export const QUEUE_COMMAND = {
       range: [1, 1000],
     },
     "dead-letter": {
-      summary: "The topic for copies of the messages that are given up.",
+      summary: "The topic for copies of the messages that are given up. Default: TOPIC.dead.",
       actions: ["create"],
       value: "TOPIC",
+    },
+    "no-dead-letter": {
+      summary: "Keep dead jobs only while their records exist.",
+      actions: ["create"],
     },
     "by-key": { summary: "Keep the order of messages with the same key.", actions: ["create"] },
     coalesce: {
@@ -157,7 +165,7 @@ export const QUEUE_COMMAND = {
     ...CLIENT_OPTIONS,
   },
   examples: [
-    "ayder queue create clicks mailer --lease 1m --dead-letter clicks.dead",
+    "ayder queue create clicks mailer --lease 1m",
     "ayder queue work clicks mailer --until-empty -- wc -c",
     "AYDER_WEBHOOK_SECRET=whsec_c2VjcmV0 ayder queue push clicks mailer --to http://localhost:1109/hooks/copy --until-empty",
     "ayder queue create clicks mailer --time-limit 5m --rate 20/1s",

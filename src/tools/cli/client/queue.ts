@@ -78,8 +78,9 @@ function create(
   request: { readonly act: string; readonly path: string },
 ): Plan {
   const { lease, "time-limit": limit, rate, coalesce, "max-leased": most } = values;
-  if (coalesce && values["no-coalesce"])
-    throw new FatalError("invalid_arguments", "--coalesce and --no-coalesce contradict each other");
+  for (const name of ["coalesce", "retain", "dead-letter"] as const)
+    if (values[name] && values[`no-${name}`])
+      throw new FatalError("invalid_arguments", `--${name} and --no-${name} contradict each other`);
   const body = {
     mode: "queue",
     ...(lease !== undefined && { lease_ms: timeOf("--lease", lease) }),
@@ -89,8 +90,9 @@ function create(
     ...(rate !== undefined && { rate: rate === "none" ? null : rateOf(rate) }),
     ...(values.attempts !== undefined && { max_attempts: values.attempts }),
     ...(values["dead-letter"] !== undefined && { dead_letter: values["dead-letter"] }),
+    ...(values["no-dead-letter"] && { dead_letter: null }),
     ...(values["by-key"] && { order: "key" }),
-    ...(values.retain && { retain: true }),
+    ...((values.retain || values["no-retain"]) && { retain: values.retain }),
     ...((coalesce || values["no-coalesce"]) && { coalesce }),
     ...(most !== undefined && {
       max_leased: most === "none" ? null : countOf("--max-leased", most),

@@ -124,6 +124,7 @@ class Space:
         cluster, topic = self.cluster, f"{self.name}.{level}"
         retention = {"ttl_ms": NO_LIMIT, "max_bytes": NO_LIMIT}
         queue: Wire = {"mode": "queue", "retain": True, "max_attempts": 5, "backoff_ms": [0]}
+        queue |= {"dead_letter": None}
         if level != "dead":
             retention = {"ttl_ms": RETENTION_SECONDS * 1000}
             queue |= {"order": "key", "coalesce": True, "coalesce_header": "task"}

@@ -74,15 +74,17 @@ function checkEcho(reply: Fields, values: Values): void {
 }
 
 /** Other empty fields are left to the node, which keeps their values or takes its defaults. */
-function setCall(queue: GroupName, values: Values): Call {
-  const { lease, attempts, backoff, letters, retain, order, from } = values;
+function setCall(queue: GroupName & Fields, values: Values): Call {
+  const { lease, attempts, backoff, retain, order, from } = values;
+  const letters = values["letters"]?.trim() || null;
   const body = {
     mode: "queue",
     ...(lease && { lease_ms: millisecondsOf(lease) }),
     ...(attempts && { max_attempts: Number(attempts) }),
     ...(backoff && { backoff_ms: backoff.match(/[^\s,]+/g)?.map(millisecondsOf) }),
-    ...(letters !== undefined && { dead_letter: letters.trim() || null }),
-    ...(retain && { retain: retain === "true" }),
+    // Turning these off is a choice that the node remembers, so they are sent only if they were edited.
+    ...(letters !== (queue.dead_letter ?? null) && { dead_letter: letters }),
+    ...(retain && retain !== String(queue.retain) && { retain: retain === "true" }),
     ...limitsOf(values),
     ...newerOf(queue, values),
     order,
@@ -119,7 +121,7 @@ const SettingFields = ({ queue }: { readonly queue?: Fields }): VNode => (
       label="Dead-letter topic"
       name="letters"
       value={queue?.dead_letter ?? ""}
-      placeholder="none"
+      placeholder={queue ? "none" : "the topic's name with .dead"}
       hint="Gets copies of the jobs that are given up, and is created if necessary. Without it, the queue keeps them while their records exist."
     />
     <Field
@@ -212,10 +214,7 @@ export const NewQueue = (): VNode => (
     label="Create queue"
     needs="admin"
     isPrimary
-    // A queue of this name may exist, and must not lose its dead-letter topic to an empty field.
-    call={(values) =>
-      setCall(nameOf(values), { ...values, letters: values["letters"] || undefined })
-    }
+    call={(values) => setCall(nameOf(values), values)}
     done={(reply, values) => {
       checkEcho(reply, values);
       go(["queues", nameOf(values).topic, nameOf(values).group]);

@@ -93,8 +93,7 @@ const columnsOf = (stuckOf: ReturnType<typeof useStuck>): readonly Column<Row>[]
 function Queues({ query: { after, topic } }: Address): VNode {
   const call = { path: `/broker/queues${queryOf({ limit: PAGE_QUEUES, topic, after })}` };
   const columns = columnsOf(useStuck());
-  const settings = { mode: "queue", dead_letter: `${topic ?? "jobs"}.dead` };
-  const example = withJson(`/broker/groups/${topic ?? "jobs"}/mailer`, settings, "PUT");
+  const example = withJson(`/broker/groups/${topic ?? "jobs"}/mailer`, { mode: "queue" }, "PUT");
   return (
     <Page title="Queues" note="Jobs that workers take one by one." actions={<NewQueue />}>
       <Card

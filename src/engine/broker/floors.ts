@@ -1,0 +1,79 @@
+// Makes the commands that raise the start offset of a partition. They also mark where the records end that retention deletes,
+// because afterwards nobody can tell whether a deleted offset was a record or a hole.
+
+import { DamagedRecords } from "../../base/lib/fatal.ts";
+import type { ControlCommand } from "../../base/model/command-codec.ts";
+import { deletionMarksSet } from "../../base/model/deletion-marks.ts";
+import { FEATURE } from "../../base/model/features.ts";
+import type { Term } from "../replica/mod.ts";
+import { recordCountOf, type Topic, type TopicsState } from "../topics/mod.ts";
+import { type ReadRecords, rangeOf } from "./queues/record-range.ts";
+
+/** A new start offset, with the stored bytes of all records that its partition ever had below it. */
+interface Floor {
+  readonly partition: number;
+  readonly startOffset: number;
+  readonly bytesBelow: number;
+}
+
+/**
+ * The commands that raise a start offset. They must share an entry.
+ * @param recordsEnd The offset after the last record that retention deletes with it. 0 for an operator's deletion.
+ */
+export function floorCommands(
+  state: TopicsState,
+  topic: Topic,
+  floor: Floor,
+  recordsEnd: number,
+): readonly ControlCommand[] {
+  const { partition } = floor;
+  const raised = { kind: "floorRaised", topicId: topic.id, ...floor } as const;
+  const start = topic.startOffset[partition] ?? 0;
+  const marks = state.deletionMarksOf(topic.id, partition);
+  const hasExpired = recordsEnd > start;
+  if (state.featureLevel < FEATURE.deletionMarks || (marks !== undefined && !hasExpired))
+    return [raised];
+  const next = { knownFrom: marks?.knownFrom ?? start, expiredTo: hasExpired ? recordsEnd : 0 };
+  return [raised, deletionMarksSet(topic.id, partition, next)];
+}
+
+/**
+ * The offset after a partition's last record below `end`; its start offset if there is none. Aborted ranges are no records,
+ * and the holes of a repair are such ranges.
+ */
+export function recordsEndOf(topic: Topic, partition: number, end: number): number {
+  let [low, high] = [topic.startOffset[partition] ?? 0, end];
+  for (let probe = end - 1; low < high; probe = Math.floor((low + high) / 2))
+    if (recordCountOf(topic, partition, probe, high) > 0) low = probe + 1;
+    else high = probe;
+  return low;
+}
+
+/** Like `recordsEndOf`, for a topic with holes of compaction, which only its files show. What cannot be read counts as a record. */
+export async function readRecordsEnd(
+  term: Term,
+  read: ReadRecords,
+  topic: Topic,
+  partition: number,
+  end: number,
+): Promise<number> {
+  const hasRecord = async (from: number, to: number): Promise<boolean> => {
+    for (let offset = from; offset < to; ) {
+      const batch = read({ topicId: topic.id, partition, offset, maxRecords: 1, maxBytes: 1 });
+      // The bytes of a read are valid only until the next `await`.
+      const range = rangeOf(batch instanceof Promise ? await batch : batch, offset, to, () => 0);
+      if (range.offsets.length > 0 || range.to === offset) return true;
+      offset = range.to;
+    }
+    return false;
+  };
+  let [low, high] = [topic.startOffset[partition] ?? 0, end];
+  try {
+    for (let probe = end - 1; low < high; probe = Math.floor((low + high) / 2))
+      if (await term.after(hasRecord(probe, high))) low = probe + 1;
+      else high = probe;
+  } catch (error) {
+    if (!(error instanceof DamagedRecords)) throw error;
+  }
+  return high;
+}

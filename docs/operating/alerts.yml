@@ -46,7 +46,7 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "Clients probably create consumer groups and never use them again; one topic can have 500,000. Lower RF_GROUP_IDLE_MS"
+          summary: "Clients probably create consumer groups and never use them again; one topic can have 500,000. Delete them, or set RF_GROUP_IDLE_MS"
       - alert: AyderQueueInTrouble
         expr: ayder_queue_trouble > 0
         for: 5m
@@ -184,6 +184,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Writes to a topic keep being refused, or events are left out: GET /admin/problems says why"
+      - alert: AyderReaderLostRecords
+        expr: ayder_readers_lost_records > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Retention has deleted records before a reader got them, and the reader is refused: GET /admin/problems names it"
       - alert: AyderCertificateEnds
         expr: ayder_certificate_end_seconds - time() < 14 * 86400
         for: 1h

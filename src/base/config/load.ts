@@ -89,7 +89,7 @@ export interface Config {
   readonly messageBytesMax: number;
   readonly idempotencyTtlMs: number;
   readonly idempotencyKeysMax: number;
-  readonly groupIdleMsMax: number;
+  readonly groupIdleMsMax: number | undefined;
   /** How many keys the key-value store can hold. */
   readonly keysMax: number;
   /** Memory limit of the key-value store in bytes, for keys and values. */

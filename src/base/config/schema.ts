@@ -258,10 +258,10 @@ export const ConfigSchema = v.object({
     "How many idempotency keys the node stores. Beyond that it evicts the oldest keys, but spares topics that have less than a quarter of their fair share.",
   ),
   RF_GROUP_IDLE_MS: duration(
-    2_592_000_000,
+    undefined,
     0,
     31_536_000_000,
-    "Milliseconds after which the node deletes a consumer group that has neither committed nor read, accurate to the hour. Only reads from the leader count. `0`: never.",
+    "Milliseconds after which the node deletes any consumer group that has neither committed nor read, accurate to the hour. Only reads from the leader count. `0`: never. Default: after 30 days, and only if its partitions are empty and it has committed their ends.",
   ),
   RF_AUTO_CREATE_TOPICS: onOff(
     true,

@@ -111,6 +111,10 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     { ayder_memory_used_bytes: "9e8", ayder_memory_limit_bytes: "1e9" },
     { ayder_memory_used_bytes: "8e8", ayder_memory_limit_bytes: "1e9" },
   ],
+  AyderReaderLostRecords: [
+    { ayder_readers_lost_records: "1" },
+    { ayder_readers_lost_records: "0" },
+  ],
   AyderWritesRefused: [{ ayder_writes_refused: "1" }, { ayder_writes_refused: "0" }],
   AyderRecordsMissing: [{ ayder_missing_records: "1" }, { ayder_missing_records: "0" }],
   AyderRecordsDamaged: [{ ayder_damaged_segments: "1" }, { ayder_damaged_segments: "0" }],

@@ -35,6 +35,7 @@ const REACHES: Reach[] = [
     "unread followers removed",
     ({ ledger }) => ledger.queues.discards.counts,
   ],
+  [["queues", "retention"], "lossy harmless retained", ({ ledger }) => ledger.losses.counts],
   [["producers"], "repeated", ({ producers }) => producers.counts],
   [
     ["groups"],

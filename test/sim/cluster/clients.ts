@@ -531,6 +531,7 @@ export class Clients {
     const beforeOffset = this.#prng.below(known.records.length + 3);
     const request = { topic: topic.name, partition, beforeOffset };
     const floor = Math.min(beforeOffset, stableEndOf(known.records));
+    this.#world.ledger.losses.asked(topic.name, partition, beforeOffset);
     this.ask<number>(client, {
       what: `delete-before ${topic.id}/${partition} ${beforeOffset}`,
       isRepeatable: true,
@@ -547,9 +548,15 @@ export class Clients {
   #retain(client: Client, topic: LedgerTopic): void {
     client.feature = "retention";
     const limits = { ttlMs: this.#pick([0, 300, 5000]), maxBytes: this.#pick([0, 500, 20_000]) };
-    const request = { topic: topic.name, partition: undefined, ...limits };
+    const { features } = this.#world.plan;
+    // The topics of these features have models that expect no rule for all topics.
+    const isGeneral =
+      features.schedules + features.hooks + features.compaction + features.rockets === 0 &&
+      this.#prng.chance(0.3);
+    const request = { topic: isGeneral ? "*" : topic.name, partition: undefined, ...limits };
+    this.#world.ledger.losses.ruled.add(request.topic);
     this.ask(client, {
-      what: `retention ${topic.id} ${JSON.stringify(limits)}`,
+      what: `retention ${request.topic} ${JSON.stringify(limits)}`,
       isRepeatable: true,
       ask: (node) => node.broker?.setRetention(request),
     });

@@ -25,6 +25,7 @@ import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";
 import { COMPACTED, CompactedLedger } from "./compacted-ledger.ts";
 import { HOOKED_TOPICS } from "./hook-ledger.ts";
+import { LossLedger } from "./loss-ledger.ts";
 import type { Produce } from "./operations.ts";
 import type { OutageSigns } from "./outage-signs.ts";
 import { DEAD_LETTERS, QueueLedger } from "./queue-ledger.ts";
@@ -106,6 +107,7 @@ export class Ledger {
   ) => void)[] = [];
   readonly transactions: TransactionLedger = new TransactionLedger(this);
   readonly sizes: SizeLedger = new SizeLedger(this);
+  readonly losses: LossLedger = new LossLedger(this);
   /** Id of the in-memory topic, which is not in `topics`. */
   rocketId: number | undefined;
   /** Id of the dead-letter topic of the work queues. `topics` does not contain it. */
@@ -178,6 +180,7 @@ export class Ledger {
     applyFirst.call(this.#applier, copy, viewOf(copy), 0, header);
     if (header.kind === ENTRY_KIND.commands) this.#take(copy, header);
     this.sizes.entryEnds(index);
+    this.losses.entryEnds(this.#featureLevel);
     this.transactions.entryEnds(index, this.state);
     for (const observe of this.onEntry) observe(index, this.state, header, copy);
   }
@@ -448,6 +451,7 @@ export class Ledger {
         return;
       }
       case "floorRaised": {
+        this.losses.floorRaised(command);
         const known = this.topics.get(command.topicId)?.partitions[command.partition];
         if (known === undefined) return;
         claim(

@@ -26,6 +26,7 @@ import { BATCH_BUGS } from "./planted-batches.ts";
 import { COMPRESSION_BUGS } from "./planted-compression.ts";
 import { HOOK_BUGS } from "./planted-hooks.ts";
 import { INDEX_BUGS } from "./planted-indexes.ts";
+import { LOSS_BUGS } from "./planted-losses.ts";
 import { ORPHAN_BUGS } from "./planted-orphans.ts";
 import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
@@ -141,6 +142,7 @@ export const STALLS = {
   ...ORPHAN_BUGS,
   ...SCHEDULE_BUGS,
   ...HOOK_BUGS,
+  ...LOSS_BUGS,
   ...COMPRESSION_BUGS,
   ...INDEX_BUGS,
   ...BATCH_BUGS,

@@ -107,6 +107,10 @@ export class QueueLedger {
     );
   }
 
+  ofTopic(topic: LedgerTopic): LedgerQueue[] {
+    return [...this.#queues.values()].filter((queue) => queue.topic === topic);
+  }
+
   get hasLetters(): boolean {
     return this.#letters.length > 0;
   }

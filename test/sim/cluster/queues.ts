@@ -5,6 +5,7 @@ import { encodeText } from "../../../src/base/lib/bytes.ts";
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { succeed } from "../../../src/base/lib/result.ts";
 import type { Settlement } from "../../../src/base/model/queue.ts";
+import { safeSettingsOf } from "../../../src/engine/broker/mod.ts";
 import type { AppendOperation } from "../../support/judge/history.ts";
 import { COLLIDING } from "../../support/sim/jobs.ts";
 import { BusyWorker } from "../fairness/busy-worker.ts";
@@ -57,6 +58,8 @@ export class QueueCalls {
   readonly #prng: Prng;
   readonly #taken: Taken[] = [];
   readonly #busyWorker: BusyWorker | undefined;
+  /** Whether no request says how a queue keeps its jobs. */
+  readonly #keepsDefaults: boolean;
   #busyUntilMs = 0;
   #liftMs: number | undefined;
   /** The waiting requests of the worker that drains the queues, by queue. It asks only once, so only an event ends its wait. */
@@ -67,6 +70,7 @@ export class QueueCalls {
     this.#clients = clients;
     this.#prng = prng;
     this.steering = new QueueSteering(world, clients, prng.fork("steering"));
+    this.#keepsDefaults = prng.fork("defaults").chance(0.5);
     const busy = prng.fork("busy");
     if (busy.chance(0.35)) this.#busyWorker = new BusyWorker(busy);
     const { ledger, plan, nodes } = world;
@@ -140,13 +144,17 @@ export class QueueCalls {
       attemptsMax: this.#pick([1, 2, 5]),
       backoffMs: this.#pick([[0], [50, 500]]),
       isOrderedByKey: group === "keyed",
-      deadLetter: this.#pick([DEAD_LETTERS, ""]),
-      isRetaining: this.#prng.chance(0.2) || undefined,
+      ...(!this.#keepsDefaults && {
+        deadLetter: this.#pick([DEAD_LETTERS, ""]),
+        isRetaining: this.#prng.chance(0.2) || undefined,
+      }),
       isCoalescing:
         (group === "keyed" && this.steering.hasVerbs && this.#prng.chance(0.6)) || undefined,
       ...this.steering.limits,
     };
-    const request = { topic, group, settings, from: "earliest" } as const;
+    // All queues share one dead-letter topic, which the ledger knows.
+    const defaults = { ...safeSettingsOf(topic), deadLetter: DEAD_LETTERS };
+    const request = { topic, group, settings, defaults, from: "earliest" } as const;
     this.#clients.ask(client, {
       what: `queue ${topic} ${group}`,
       isRepeatable: true,

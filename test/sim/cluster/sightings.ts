@@ -158,6 +158,8 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   schedule_progress_apart: [2, /has \S+ due at .*, not at/, ["schedules"]],
   schedule_pending_ignored: [4, /fires \S+ for \d+ again/, ["schedules"]],
   schedule_survives_topic: [3, /has \d+ schedules, not/, ["schedules"]],
+  retention_ignores_jobs: [4, /has deleted the unfinished job/, ["queues", "retention"]],
+  holes_count_as_lost: [4, /are told of a loss/, ["txn", "retention"]],
   hook_pending_ignored: [2, STORED_AGAIN, ["hooks"]],
   hook_forgotten_early: [5, STORED_AGAIN, ["hooks"]],
   compressed_not_synced: [12, /lost what nobody took: Cannot find all of/, ["zstd"], restarts],

@@ -7,7 +7,7 @@ import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerQueue, QueueLedger } from "./queue-ledger.ts";
 
-const UNAPPLIED_MAX = 8;
+export const UNAPPLIED_MAX = 8;
 
 const keyOf = ({ topic }: LedgerQueue, { partition, offset }: TrackedJob): string | undefined =>
   topic.partitions[partition]?.records[offset]?.produce.key?.toBase64();

@@ -12,6 +12,7 @@ import type { EventLoop } from "./event-loop.ts";
 import { type HttpRequest, targetOf } from "./http-requests.ts";
 import type { KafkaRequest } from "./kafka-requests.ts";
 import type { Listeners } from "./node.ts";
+import { PASSED_TOPIC } from "./passed-reader.ts";
 import { type Facts, gather, type Values } from "./values.ts";
 import { WIDE_TOPIC } from "./wide-topic.ts";
 
@@ -102,7 +103,8 @@ export class Clients {
     this.#trace.event("reply", `${open.name}: ${outcome}`);
     if (facts === undefined) return;
     this.succeeded += 1;
-    const isReserved = (all: unknown[]) => all.includes(TAIL_TOPIC) || all.includes(WIDE_TOPIC);
+    const isReserved = (all: unknown[]) =>
+      [TAIL_TOPIC, WIDE_TOPIC, PASSED_TOPIC].some((topic) => all.includes(topic));
     if (!facts.values().some(isReserved)) this.#values.remember(facts);
   }
 

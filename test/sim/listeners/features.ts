@@ -21,6 +21,8 @@ export const LISTENER_FEATURES = {
   teams: 0.4,
   /** A transaction stays open during the faults, and is then aborted at the end of its partition. */
   tails: 0.3,
+  /** Records of a group are deleted before the faults. It reads after them, and must learn exactly of its loss. */
+  passed: 0.4,
   autocreate: 0.7,
   codecs: 0.6,
   /** The nodes serve each batch in its own codec, and many batches can stay whole. */

@@ -27,6 +27,7 @@ import { drawHttp, type HttpRequest, kindsOfRoute } from "./http-requests.ts";
 import { drawKafka, kindsOfApi } from "./kafka-requests.ts";
 import { Listeners } from "./node.ts";
 import { connect, settleTeam } from "./other-team.ts";
+import { passReader } from "./passed-reader.ts";
 import { drawTeams, OPERATOR, type Teams, watchRights } from "./team-rights.ts";
 import { TOPICS, Values } from "./values.ts";
 import { writeWideTopic } from "./wide-topic.ts";
@@ -102,10 +103,12 @@ export class ListenerWorld {
       else {
         const judgeWide = this.features.wide > 0 && this.#beginWide();
         const judge = this.features.tails > 0 && !this.#changesMembers && this.#beginTail();
+        const judgePassed = this.features.passed > 0 && this.#beginPassed();
         if (this.#teams) this.#stormBesideTeam(this.#teams);
         else this.#storm();
         if (judge) judge();
         if (judgeWide && !this.#changesMembers) judgeWide();
+        if (judgePassed && !this.#changesMembers) judgePassed();
       }
       this.#calm();
     } finally {
@@ -249,6 +252,18 @@ export class ListenerWorld {
     waitFor(this, this.clients.call(this.#target(1), creation));
     const written = writeTail(this.#prng.fork("tail"), () => connect(this.#target(1), token));
     const judge = waitFor(this, written);
+    return () => {
+      this.#recover();
+      waitFor(this, judge());
+    };
+  }
+
+  /** Returns the judge of the reader that retention may have passed. */
+  #beginPassed(): () => void {
+    const token = this.features.teams > 0 ? "A" : this.clients.token;
+    const call = (request: HttpRequest) =>
+      this.clients.call(this.#target(1), { ...request, token });
+    const judge = waitFor(this, passReader(this.#prng.fork("passed"), call));
     return () => {
       this.#recover();
       waitFor(this, judge());

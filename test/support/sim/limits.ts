@@ -8,7 +8,7 @@ export const BROKER_LIMITS = {
   topicsMax: 100,
   partitionsMax: 1000,
   groupsMax: 1000,
-  groupIdleMsMax: 0,
+  groupIdleMsMax: 0 as number | undefined,
   waitingMax: 1000,
   scheduleBytesMax: 1 << 26,
   keysMax: 10_000,

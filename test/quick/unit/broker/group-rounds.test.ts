@@ -5,6 +5,7 @@ import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { Histogram } from "../../../../src/base/lib/histogram.ts";
 import { hourOf, hoursBetween } from "../../../../src/base/model/group-commands.ts";
 import { NodeProbe } from "../../../../src/engine/broker/mod.ts";
+import { problemsOfIdleGroups } from "../../../../src/server/monitor/reader-problems.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
@@ -119,4 +120,36 @@ test("metrics contain only the busiest groups if there are many, and deleted rec
 
   expect(lags()).toHaveLength(3);
   expect(lags()[0]).toEqual(["production", 0]);
+});
+
+test("by default an idle group expires only if no reader could miss it, and a problem names the others", () => {
+  const brokerLimits = { groupIdleMsMax: undefined, groupsMax: 5 };
+  const node = SimNode.ready(simDisk(), { ...OPTIONS, brokerLimits });
+  const [emptied, full] = [node.topic("emptied"), node.topic("full")];
+  for (const topic of [emptied, emptied, full]) node.produce(topic, "x");
+  for (const [topic, group, offset] of [
+    ["full", "monthly", 0],
+    ["emptied", "passed", 0],
+    ["emptied", "done", 1],
+  ] as const)
+    node.good(commitOne(node.broker, { topic, group, partition: 0, offset }));
+  node.good(node.broker.deleteBefore({ topic: "emptied", partition: 0, beforeOffset: 2 }));
+  const pass = (days: number) => {
+    node.clock.pass(days * 24 * HOUR_MS);
+    node.rest();
+  };
+
+  pass(29);
+  expect(groupsOf(node, emptied)).toEqual(["done", "passed"]);
+  pass(2);
+  expect([groupsOf(node, emptied), groupsOf(node, full)]).toEqual([["passed"], ["monthly"]]);
+  expect(problemsOfIdleGroups(node.broker)).toEqual([]);
+
+  node.good(commitOne(node.broker, { topic: "full", group: "busy", partition: 0, offset: 0 }));
+  expect(problemsOfIdleGroups(node.broker)).toContainEqual(
+    expect.objectContaining({
+      topic: "full",
+      message: expect.stringContaining("1 idle group: monthly."),
+    }),
+  );
 });

@@ -1,0 +1,99 @@
+// The log tells below which offset a reader has lost a record to retention. Offsets without a record are no loss.
+
+import { expect, test } from "bun:test";
+import { FEATURE } from "../../../../src/base/model/features.ts";
+import { SimNode, simDisk } from "../../../support/sim/node.ts";
+import { SimTransactor } from "../../../support/sim/transactor.ts";
+
+function pass(node, ms) {
+  node.clock.pass(ms);
+  node.rest();
+}
+
+/** Lets retention delete all that is older than a second, and then ends the rule. */
+function expire(node, ttlMs = 1000) {
+  const rule = { topic: "t", partition: undefined, maxBytes: undefined };
+  node.good(node.broker.setRetention({ ...rule, ttlMs }));
+  pass(node, 2000);
+  node.broker.retentionPass.start();
+  for (let i = 0; i < 5; i++) node.rest();
+  node.good(node.broker.setRetention({ ...rule, ttlMs: 0 }));
+}
+
+const write = (node, topic, ...keys) => keys.map((key) => node.produce(topic, "v", { key }));
+const deleteBefore = (node, beforeOffset) =>
+  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
+const stateOf = (node, topic) => ({
+  start: node.broker.partition(topic, 0).startOffset,
+  ...node.broker.deletionMarks(topic, 0),
+});
+
+test("an operator's deletion neither is a loss nor hides one, also after a restart", () => {
+  const node = SimNode.ready(simDisk());
+  const topic = node.topic("t");
+  write(node, topic, "a", "b", "c");
+  deleteBefore(node, 2);
+  expect(stateOf(node, topic)).toEqual({ start: 2, knownFrom: 0, expiredTo: 0 });
+
+  expire(node);
+  write(node, topic, "d", "e");
+  deleteBefore(node, 4);
+
+  expect(stateOf(node.restarted(), topic)).toEqual({ start: 4, knownFrom: 0, expiredTo: 3 });
+});
+
+test("aborted offsets are no loss, although their ranges go with them", () => {
+  const node = SimNode.ready(simDisk());
+  const topic = node.topic("t");
+  const producer = new SimTransactor(() => node, "p");
+  const abort = (...values) => {
+    producer.write(topic, 0, values);
+    producer.end(false);
+  };
+  abort("0");
+  write(node, topic, "1");
+  abort("2", "3");
+  abort("4");
+  expire(node);
+  expect(stateOf(node, topic)).toMatchObject({ start: 5, expiredTo: 2 });
+
+  abort("5", "6");
+  expire(node);
+  pass(node, 2000);
+
+  expect(node.replica.state.transactions.rangeCount).toBe(0);
+  expect(stateOf(node, topic)).toMatchObject({ start: 7, expiredTo: 2 });
+});
+
+test.each([1, 7, 20])("compacted offsets behind %d records are no loss", (records) => {
+  const node = SimNode.ready(simDisk(), { limits: { segmentsKept: 0 } });
+  const settings = new Map([["cleanup.policy", "compact,delete"]]);
+  node.good(node.broker.createTopic({ name: "t", partitions: 1, settings }));
+  const topic = node.broker.topic("t")!.id;
+  // Retention deletes the records of one entry together, and so also the holes at its end.
+  const keys = Array.from({ length: records + 30 }, (_, i) => (i < records ? `${i}` : "replaced"));
+  for (const waiter of keys.map((key) => node.send(topic, "v", { key }))) node.outcome(waiter);
+  pass(node, 100_000);
+  write(node, topic, "replaced");
+  node.broker.compact();
+  for (let i = 0; i < 10; i++) pass(node, 1000);
+  expect(node.values(topic)).toHaveLength(records + 1);
+
+  expire(node, 50_000);
+
+  expect(stateOf(node, topic)).toMatchObject({ start: records + 30, expiredTo: records });
+});
+
+test("deletions below the feature level stay unexplained", () => {
+  let node = SimNode.ready(simDisk(), { featureLevelMax: FEATURE.deletionMarks - 1 });
+  const topic = node.topic("t");
+  write(node, topic, "a", "b");
+  expire(node);
+  expect(stateOf(node, topic)).toEqual({ start: 2 });
+
+  node = node.restarted();
+  write(node, topic, "c");
+  deleteBefore(node, 3);
+
+  expect(stateOf(node, topic)).toEqual({ start: 3, knownFrom: 2, expiredTo: 0 });
+});

@@ -104,6 +104,19 @@ export function exactRecordTests(client: () => ContractClient): void {
       ]);
     });
 
+    test("an event time before 1970 may be given as a string", async () => {
+      const topic = await client().topic(1);
+      const record = { value: "", event_time_ms: "1969-07-20T20:17Z" };
+
+      await produce(topic, `event_time_ms=${record.event_time_ms}`);
+      await batch(topic, [record]);
+      await client().post("/broker/txn", { produce: [{ topic, ...record }] });
+
+      expect(await stored(topic)).toEqual(
+        Array(3).fill({ value: "", event_time_ms: Date.UTC(1969, 6, 20, 20, 17) }),
+      );
+    });
+
     test("an event time may lie before 1970, as far as a record can hold it", async () => {
       const topic = await client().topic(1);
       const most = 2 ** 47 - 1;

@@ -120,7 +120,7 @@ export function produceTests(client: () => ContractClient): void {
       expect([...seen].sort()).toEqual([0, 1, 2, 3]);
     });
 
-    test("a key determines the partition by xxHash32 and is returned", async () => {
+    test("a key determines the partition by Kafka's murmur2 and is returned", async () => {
       const topic = await client().topic(8);
 
       for (const key of ["a", "b", "customer 42", "ключ"]) {
@@ -130,7 +130,7 @@ export function produceTests(client: () => ContractClient): void {
           `/broker/consume/${topic}/g/${json.partition}?offset=${json.offset}`,
         );
 
-        expect(json.partition).toBe(Bun.hash.xxHash32(key, 0) % 8);
+        expect(json.partition).toBe((Bun.hash.murmur32v2(key, 0x97_47_b2_8c) & 0x7f_ff_ff_ff) % 8);
         expect(read.json.messages[0].key).toBe(key);
       }
     });

@@ -283,7 +283,7 @@ class BatchReader {
     if (this.#json.peek() !== QUOTE) return this.#integer(name, minimum, SAFE_MAX);
     const text = this.#value();
     const ms = text.length < SHORT_BYTES ? timeInText(decodeText(text)) : undefined;
-    if (ms !== undefined) return Math.max(0, ms);
+    if (ms !== undefined) return Math.max(minimum, ms);
     const rule = "must be a whole number, or a time with the year first, like 2025-06-01T12:00Z";
     return this.#refuse(name, text, rule) ?? -1;
   }

@@ -56,8 +56,15 @@ export function timeInQuery(description: string): Parameter<number | undefined> 
   });
 }
 
+/** An event time is negative before 1970. */
+function eventMsInText(text: string): number | undefined {
+  const ms = timeInText(text);
+  return ms === undefined || isNoEventTime(ms) ? undefined : ms;
+}
+
 function eventMsInQuery(text: string): number | undefined {
-  if (!/^-0*[1-9]\d*$/.test(text)) return msInQuery(text);
+  if (!/^-?\d+$/.test(text)) return eventMsInText(withPlus(text));
+  if (!/^-0*[1-9]/.test(text)) return msInQuery(text);
   return isNoEventTime(Number(text)) ? undefined : Number(text);
 }
 
@@ -74,17 +81,21 @@ const inMilliseconds = v.check(
 
 /** Schema of milliseconds since 1970 in a JSON body, which may also be written as a time. */
 export const timeInBody = (description: string) =>
-  orText(v.pipe(integerInBody(0, SAFE_MAX, description), inMilliseconds), TIME_RULE);
+  orText(v.pipe(integerInBody(0, SAFE_MAX, description), inMilliseconds), msInText, TIME_RULE);
 
 /** Like `timeInBody`, for an event time: its number is negative before 1970. */
 export function eventTimeInBody(description: string) {
   const number = integerInBody(-EVENT_TIME_MS_MAX, SAFE_MAX, description);
-  return orText(v.pipe(number, v.notValue(-1, EVENT_TIME_RULE)), EVENT_TIME_RULE);
+  return orText(v.pipe(number, v.notValue(-1, EVENT_TIME_RULE)), eventMsInText, EVENT_TIME_RULE);
 }
 
 /** Also takes a time as a string. The OpenAPI document states only the number, so that generated clients keep their types. */
-function orText<Schema extends v.GenericSchema<number>>(number: Schema, rule: string): Schema {
-  const text = textInBody(msInText, rule);
+function orText<Schema extends v.GenericSchema<number>>(
+  number: Schema,
+  parse: (text: string) => number | undefined,
+  rule: string,
+): Schema {
+  const text = textInBody(parse, rule);
   const run: Schema["~run"] = (dataset, config) =>
     (typeof dataset.value === "string" ? text : number)["~run"](dataset, config);
   return { ...number, "~run": run };

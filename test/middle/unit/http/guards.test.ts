@@ -105,7 +105,7 @@ test.each<[string, string | Uint8Array, string]>([
   ["/broker/topics", "'{name:orders}'", "a shell may have changed"],
   ["/broker/topics", "{“name”:“orders”}", "typographic quotes"],
   ["/broker/topics", "name=orders", "It is a form"],
-  ["/broker/sql", Buffer.from("select\n'Zoë'", "latin1"), "Request body is not UTF-8 in line 2"],
+  ["/broker/sql", Buffer.from("select\n'Zoë'", "latin1"), "Request body is not valid text"],
 ])("%s names what is wrong with %s", async (path, body, cause) => {
   expect((await client.post(path, body)).json.message).toContain(cause);
 });

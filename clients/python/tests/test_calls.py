@@ -101,8 +101,28 @@ def test_a_key_of_the_caller_makes_a_write_count_once(ayder, name):
 
     assert [(place.offset, place.duplicate) for place in places] == [(0, False), (0, True)]
     assert sums == [5, 5]
-    other = ayder.produce(name, 2, partition=0, idempotency_key="k")
-    assert [place.differs for place in (*places, other)] == [False, False, True]
+    with pytest.raises(AyderError) as caught:
+        ayder.produce(name, 2, partition=0, idempotency_key="k")
+    assert (caught.value.code, caught.value.is_outcome_unknown) == ("idempotency_key_reused", False)
+
+
+def test_bytes_that_are_not_utf8_are_never_replaced(ayder, name):
+    headers = [("\udcff", b"\xfe"), ("é", b"1")]
+    ayder.produce(name, b"\x08\x96\x01", key=b"\xff", headers=headers)
+    ayder.produce(name, "a" + "é" * 512, key=b"\xff")
+    ayder.queues.put(name, "q")
+
+    message = next(iter(ayder.tail(name, start="earliest", timeout=30)))
+    binary, cut = ayder.queues.jobs(name, "q")
+
+    assert (message.header_list, message.headers) == (headers, {"é": "1"})
+    assert cut.text() == "a" + "é" * 511
+    for one in (message, binary):
+        assert (one.value, one.key_bytes) == (b"\x08\x96\x01", b"\xff")
+        with pytest.raises(ValueError, match="use `value`"):
+            one.text()
+        with pytest.raises(ValueError, match="use `key_bytes`"):
+            _ = one.key
 
 
 def test_a_rocket_topic_takes_records(ayder, name):

@@ -71,3 +71,29 @@ def test_a_uuid_is_its_string_and_json_default_converts_the_rest(node, name):
     assert (first.key, first.json()) == (str(one), {"id": str(one)})
     stored = [next(messages), next(messages), *ayder.keys.list(name)]
     assert [it.json() for it in stored] == [["2026-01-02"]] * 4
+
+
+def test_readers_stop_at_lost_records_unless_they_skip_them(ayder, name, until):
+    ayder.topics.create(name, partitions=1)
+    ayder.produce_many(name, range(3))
+    ayder.request("POST", "/broker/commit", {"topic": name, "group": "g", "offsets": {"0": 0}})
+    ayder.request("POST", "/broker/retention", {"topic": name, "ttl_ms": 1})
+    until(lambda: ayder.topics.get(name).partitions[0].start == 3)
+    ayder.request("POST", "/broker/retention", {"topic": name, "ttl_ms": 0})
+    ayder.produce(name, 3)
+    seen = []
+
+    def note(page, _):
+        seen.extend(one.offset for one in page)
+
+    def first(**options):
+        return next(iter(ayder.tail(name, start={0: 1}, timeout=30, **options)))
+
+    for read in (first, ayder.consume(name, "g", note).wait):
+        with pytest.raises(AyderError) as caught:
+            read()
+        assert caught.value.code == "offset_out_of_range"
+
+    assert first(skip_deleted=True).offset == 3
+    with ayder.consume(name, "g", note, skip_deleted=True):
+        assert until(lambda: seen) == [3]

@@ -110,12 +110,12 @@ def test_hooks_carry_a_context_into_each_kind_of_handler(node, name, inline):
     assert sorted(seen) == list("AABBCC")
 
 
-def test_a_large_integer_and_a_far_delay_warn_once(tasks, caplog):
-    tasks.send("fine", {"n": 2**53, "text": "9" * 20}, delay=6 * 86400)
+def test_a_far_delay_warns_once(tasks, caplog):
+    tasks.send("fine", delay=6 * 86400)
     for _ in range(2):
-        tasks.send("odd", {"n": [2**53 + 1]}, delay=8 * 86400)
+        tasks.send("odd", delay=8 * 86400)
     log.flush()
-    assert [caplog.text.count(words) for words in ("a double", "use a timer")] == [1, 1]
+    assert caplog.text.count("use a timer") == 1
 
 
 def test_a_program_that_leaves_its_worker_is_warned(node, name):

@@ -62,8 +62,8 @@ export class Ayder {
   readonly #tracing: Tracing | undefined;
 
   constructor(options: AyderOptions = {}) {
+    checkClient(options);
     this.cluster = new Cluster(options);
-    checkClient(options, this.cluster.warn);
     this.topics = new Topics(this.cluster);
     this.keys = new Keys(this.cluster);
     this.groups = new Groups(this.cluster);
@@ -123,14 +123,14 @@ export class Ayder {
     build: (txn: Transaction) => unknown,
     options?: WriteOptions,
   ): Promise<TransactionResult> {
-    checkTransact(options, this.cluster.warn);
-    const txn = new Transaction(this.cluster.warn, this.#tracing?.stamp());
+    checkTransact(options);
+    const txn = new Transaction(this.#tracing?.stamp());
     await build(txn);
     if (!txn.isEmpty) return store(this.cluster, txn, options);
     // The node takes no transaction without a change, so a read checks the conditions.
     const entries = await this.keys.getMany(
       txn.conditions.map(({ kv }) => kv),
-      options,
+      this.cluster.limits(options),
     );
     for (const [at, { kv, cas }] of txn.conditions.entries()) {
       const current = entries[at]?.cas ?? 0;

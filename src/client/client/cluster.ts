@@ -26,7 +26,6 @@ import {
 import { isControlFlow, noStore } from "./hosts.ts";
 import type { LateReplies } from "./late-replies.ts";
 import { bodyOf } from "./messages.ts";
-import type { Warn } from "./options.ts";
 import { fragilePathOf } from "./paths.ts";
 import { ownConnection, SilenceWatch } from "./silence.ts";
 import { untraced } from "./untraced.ts";
@@ -128,7 +127,7 @@ export class Cluster {
   readonly #token: NonNullable<ClusterOptions["token"]>;
   /** The last answer of the token function, which all calls share. */
   #given: Promise<string> | undefined;
-  readonly #onWarning: Warn;
+  readonly #onWarning: (text: string) => void;
   readonly #warned = new Set<string>();
   readonly #silenceMs: number;
   readonly #fetch: NonNullable<ClusterOptions["fetch"]>;
@@ -155,7 +154,7 @@ export class Cluster {
   }
 
   /** Passes a warning to `onWarning`, unless it was passed before. */
-  readonly warn: Warn = (text) => {
+  readonly warn = (text: string): void => {
     if (this.#warned.has(text)) return;
     if (this.#warned.size === WARNINGS_KEPT) this.#warned.clear();
     this.#warned.add(text);

@@ -6,7 +6,7 @@ import { AyderError, isTransient, stopped, timedOut } from "./errors.ts";
 import type { Position } from "./groups.ts";
 import { Member, type Page } from "./member.ts";
 import { Message } from "./messages.ts";
-import { checkMs, optionCheck, type StopOptions } from "./options.ts";
+import { checkMs, checkStop, optionCheck, type StopOptions } from "./options.ts";
 import { backoffMs, type Part, Suspects, without } from "./suspects.ts";
 import type { Span, Tracing } from "./tracing.ts";
 import { Transaction } from "./transaction.ts";
@@ -45,6 +45,8 @@ export interface ConsumeOptions {
   readonly maxAttempts?: number | undefined;
   /** The topic for records that are given up. Without one they are skipped. */
   readonly deadLetter?: string | undefined;
+  /** Whether it goes on after records that retention has deleted before it read them. Default: it stops with `offset_out_of_range`. */
+  readonly skipDeleted?: boolean | undefined;
   /** Gets what the handler throws and what the cluster refuses. The consumer goes on, unless this throws. Default: `console.error`. */
   readonly onError?: ((error: unknown, bad?: BadRecord) => void) | undefined;
 }
@@ -56,6 +58,7 @@ const checkConsume = optionCheck<ConsumeOptions>("consume", {
   timeoutMs: 1,
   maxAttempts: 1,
   deadLetter: 1,
+  skipDeleted: 1,
   onError: 1,
 });
 
@@ -111,7 +114,7 @@ export class Consumer {
     handler: PageHandler,
     options: ConsumeOptions = {},
   ) {
-    checkConsume(options, cluster.warn);
+    checkConsume(options);
     checkMs("timeoutMs", options.timeoutMs);
     const {
       from = "earliest",
@@ -132,7 +135,7 @@ export class Consumer {
 
   /** Finishes the page in hand, and leaves the group so that others get its partitions at once. A handler must not await it. */
   stop(options?: StopOptions): Promise<void> {
-    checkMs("timeoutMs", options?.timeoutMs);
+    checkStop(options);
     this.#stopping.abort();
     this.#polling.abort();
     afterUnless(this.done, options?.timeoutMs, () => this.#abandoning.abort(stopped()));
@@ -207,7 +210,14 @@ export class Consumer {
         ...this.#suspects.heldBack().values(),
       );
       const unwanted = this.#unwanted();
-      const page = await this.#member.fetch(this.#limit, unwanted, Math.ceil(waitMs), signal);
+      const { skipDeleted = false } = this.#options;
+      const page = await this.#member.fetch(
+        this.#limit,
+        unwanted,
+        Math.ceil(waitMs),
+        signal,
+        skipDeleted,
+      );
       // A node of version 0.3.0 ignores `paused`, and answers at once.
       if (page.messages.some(({ partition }) => unwanted.has(partition)))
         await pause(backoffMs(1), signal);
@@ -248,10 +258,10 @@ export class Consumer {
 
   /** Hands a part to the handler, and commits it. False: the rest of the page must be read again. */
   async #process(part: Part, lost: AbortSignal): Promise<boolean> {
-    const { cluster, topic, group } = this.#member;
+    const { topic, group } = this.#member;
     const page = part.messages.map((wire) => new Message(wire));
     const span = page.length > 0 ? this.#tracing?.consuming(topic, group, page) : undefined;
-    const txn = new Transaction(cluster.warn, this.#tracing?.stamp(span));
+    const txn = new Transaction(this.#tracing?.stamp(span));
     const failure = await this.#handle(page, txn, lost, span);
     span?.end(failure);
     const { signal } = this.#abandoning;
@@ -329,7 +339,7 @@ export class Consumer {
     const { signal } = this.#abandoning;
     try {
       await (deadLetter === undefined
-        ? this.#member.commit(new Transaction(this.#member.cluster.warn), part, signal)
+        ? this.#member.commit(new Transaction(), part, signal)
         : this.#member.bury(part, deadLetter, bad.message, attempt, error, signal));
     } catch (refusal) {
       this.#report(error, bad);

@@ -2,6 +2,7 @@
 
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError } from "./errors.ts";
+import { CALL_OPTIONS, checkCall, optionCheck } from "./options.ts";
 import { groupPathOf } from "./paths.ts";
 
 /** Where a group continues: at the first record, after the last one, at an offset, or with the records appended since a date. */
@@ -32,6 +33,10 @@ interface WireGroup extends WireLag {
   })[];
 }
 
+type ResetOptions = CallOptions & { readonly partition?: number | undefined };
+
+const checkReset = optionCheck<ResetOptions>("groups.reset", { partition: 1, ...CALL_OPTIONS });
+
 /** The consumer groups of a cluster. */
 export class Groups {
   readonly #cluster: Cluster;
@@ -42,6 +47,7 @@ export class Groups {
 
   /** Describes a group, as the leader knows it. Rejects with `not_found` if it has neither a commit nor a member. */
   async get(topic: string, group: string, options?: CallOptions): Promise<GroupStatus> {
+    checkCall(options);
     const path = `${groupPathOf(topic, group)}?members=1`;
     const wire = await this.#cluster.json<WireGroup>({ ...options, path });
     if (wire.partitions === undefined)
@@ -56,13 +62,10 @@ export class Groups {
   }
 
   /** Sets where a group without members continues, in one partition or in all. */
-  reset(
-    topic: string,
-    group: string,
-    to: Position,
-    { partition, ...options }: CallOptions & { readonly partition?: number | undefined } = {},
-  ): Promise<void> {
-    return reset(this.#cluster, groupPathOf(topic, group), to, { partition }, options);
+  async reset(topic: string, group: string, to: Position, given: ResetOptions = {}): Promise<void> {
+    checkReset(given);
+    const { partition, ...options } = given;
+    await reset(this.#cluster, groupPathOf(topic, group), to, { partition }, options);
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { chainOf } from "./errors.ts";
 import { Message, type WireMessage } from "./messages.ts";
+import { optionCheck } from "./options.ts";
 
 /** A leased message as the API returns it. */
 export interface WireJob extends WireMessage {
@@ -139,7 +140,9 @@ export class Job extends Message {
   }
 
   /** Fails this attempt. The next one comes after `delayMs` (30 days at most), or after the backoff of the queue. */
-  retry({ delayMs, reason, stackTrace }: RetryOptions = {}): void {
+  retry(options: RetryOptions = {}): void {
+    checkRetry(options);
+    const { delayMs, reason, stackTrace } = options;
     this.#hold.decide({
       kind: "retry",
       ...explained(reason, stackTrace),
@@ -154,9 +157,13 @@ export class Job extends Message {
 
   /** Gives the job back, to be handed out at once or after `delayMs` (30 days at most). This does not count as an attempt. */
   release(options?: { readonly delayMs?: number | undefined }): void {
+    checkRelease(options);
     this.#hold.decide({ kind: "release", delayMs: delayOf(options?.delayMs) });
   }
 }
+
+const checkRetry = optionCheck<RetryOptions>("job.retry", { delayMs: 1, reason: 1, stackTrace: 1 });
+const checkRelease = optionCheck<Pick<RetryOptions, "delayMs">>("job.release", { delayMs: 1 });
 
 function delayOf(delayMs: number | undefined): number | undefined {
   if (delayMs === undefined) return undefined;

@@ -4,7 +4,7 @@ import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError } from "./errors.ts";
 import { followEvents, type StreamOptions } from "./events.ts";
 import { bytesOf, Content, contentOf, type Value } from "./messages.ts";
-import { optionCheck } from "./options.ts";
+import { checkCall, optionCheck } from "./options.ts";
 import { isSegment, queryOf, segmentOf } from "./paths.ts";
 import {
   type Expiry,
@@ -78,6 +78,7 @@ const checkWrite = optionCheck<KeyWriteOptions & Expiry>("A change of a key", {
   cas: 1,
   ttlMs: 1,
 });
+const checkDelete = optionCheck<KeyWriteOptions>("keys.delete", { cas: 1, ...WRITE_OPTIONS });
 const checkWatch = optionCheck<WatchOptions>("keys.watch", { from: 1, signal: 1, timeoutMs: 1 });
 
 /** The keys of a cluster. A read sees every write that was acknowledged before. */
@@ -90,6 +91,7 @@ export class Keys {
 
   /** Reads a key; undefined if it has no value. */
   async get(key: string, options?: CallOptions): Promise<Entry | undefined> {
+    checkCall(options);
     const { path, rest } = keyAddressOf(key);
     if (!isSegment(rest)) return (await this.getMany([key], options))[0];
     try {
@@ -103,6 +105,7 @@ export class Keys {
 
   /** Reads several keys, in their order. Many keys, or those of several namespaces, take several requests. */
   async getMany(keys: readonly string[], options?: CallOptions): Promise<(Entry | undefined)[]> {
+    checkCall(options);
     const found = new Map<string, Entry>();
     const limits = this.#cluster.limits(options);
     const left = [...new Set(keys)].sort().map(keyAddressOf);
@@ -139,6 +142,7 @@ export class Keys {
 
   /** Deletes a key. Resolves to whether it had a value. */
   async delete(key: string, options: KeyWriteOptions = {}): Promise<boolean> {
+    checkDelete(options);
     const place = keyAddressOf(key);
     if (isSegment(place.rest))
       return (await this.#write<{ deleted: boolean }>("DELETE", place, options)).deleted;
@@ -153,6 +157,7 @@ export class Keys {
 
   /** Yields the keys of `namespace`, or those that start with `namespace/prefix`, sorted. The deadline is that of each page. */
   async *list(prefix: string, options?: CallOptions): AsyncGenerator<Entry, void> {
+    checkCall(options);
     const place = placeOf(prefix);
     for await (const { keys } of this.#pages(place, options))
       for (const wire of keys) yield new Entry(place.namespace + wire.key, wire);
@@ -160,6 +165,7 @@ export class Keys {
 
   /** Yields the names of the namespaces that the token may read, as they are written in a key. */
   async *namespaces(options?: CallOptions): AsyncGenerator<string, void> {
+    checkCall(options);
     let after: string | undefined;
     do {
       const page = await this.#cluster.json<{
@@ -174,7 +180,7 @@ export class Keys {
   /** Yields each change of the keys that `list` would yield, once and in order, also across a lost node. */
   async *watch(prefix: string, options: WatchOptions = {}): AsyncGenerator<KeyEvent, void> {
     const place = placeOf(prefix);
-    checkWatch(options, this.#cluster.warn);
+    checkWatch(options);
     const { from, signal } = options;
     try {
       const first = from === "start" ? (yield* this.#existing(place, options)) + 1 : from;
@@ -225,7 +231,7 @@ export class Keys {
   }
 
   #write<T>(method: string, place: KeyName, options: KeyWriteOptions & Expiry, body?: Uint8Array) {
-    checkWrite(options, this.#cluster.warn);
+    checkWrite(options);
     const { cas, ttlMs, idempotencyKey = randomName(), signal, timeoutMs } = options;
     const query = queryOf({ cas, ttl_ms: ttlMs, idempotency_key: idempotencyKey });
     const path = `${place.path}/${segmentOf(place.rest)}${query}`;
@@ -238,8 +244,8 @@ export class Keys {
     change: (txn: Transaction, expiry: Expiry) => Transaction,
     options: KeyWriteOptions & Expiry,
   ) {
-    checkWrite(options, this.#cluster.warn);
-    const txn = change(new Transaction(this.#cluster.warn), { ttlMs: options.ttlMs });
+    checkWrite(options);
+    const txn = change(new Transaction(), { ttlMs: options.ttlMs });
     if (options.cas !== undefined) txn.expect(key, options.cas);
     const [changed] = (await store(this.#cluster, txn, options)).kv;
     if (changed === undefined) throw new AyderError("bad_reply", `The reply lacks the key ${key}`);

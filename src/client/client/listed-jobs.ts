@@ -2,8 +2,8 @@
 
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { needing, tooOld } from "./errors.ts";
-import { bytesOf, Content, contentOf, fromBase64 } from "./messages.ts";
-import { optionCheck, refuse } from "./options.ts";
+import { bytesOf, Content, contentOf, fromBase64, textOf } from "./messages.ts";
+import { optionCheck } from "./options.ts";
 import { groupPathOf, queryOf } from "./paths.ts";
 
 /** `settled`: done, merged, discarded, lost to retention, or moved to the dead-letter topic. */
@@ -36,6 +36,8 @@ interface WireListedJob {
   readonly letter?: { readonly partition: number; readonly offset: number };
 }
 
+const SHOWN_BYTES = 1024;
+
 /** A job as its queue shows it, with the first 1,024 bytes of its key and its value. */
 export class ListedJob extends Content {
   readonly state: JobState;
@@ -46,7 +48,7 @@ export class ListedJob extends Content {
   readonly keyBytes: Uint8Array | undefined;
   /** Whether the key or the value is longer than what is shown. */
   readonly isTruncated: boolean;
-  /** Only the small ones. */
+  /** Only the small ones that are UTF-8. */
   readonly headers: Readonly<Record<string, string>>;
   /** How often it was handed out. */
   readonly attempts: number;
@@ -64,7 +66,7 @@ export class ListedJob extends Content {
   readonly letter: { readonly partition: number; readonly offset: number } | undefined;
 
   constructor(state: JobState, wire: WireListedJob) {
-    super(wire.value_b64 ?? "");
+    super(wire.value_b64 ?? "", (wire.value_bytes ?? 0) > SHOWN_BYTES);
     this.state = state;
     this.partition = wire.partition;
     this.offset = wire.offset;
@@ -83,9 +85,9 @@ export class ListedJob extends Content {
     this.letter = wire.letter;
   }
 
-  /** The key as text; undefined if the job has none. */
+  /** The key as text; undefined if the job has none. Throws `TypeError` if it is not UTF-8. */
   get key(): string | undefined {
-    return this.keyBytes && new TextDecoder("utf-8", { ignoreBOM: true }).decode(this.keyBytes);
+    return this.keyBytes && textOf(this.keyBytes, "keyBytes", this.keyBytes.length === SHOWN_BYTES);
   }
 }
 
@@ -104,7 +106,7 @@ export async function* listJobs(
   group: string,
   options: JobListOptions = {},
 ): AsyncGenerator<ListedJob, void> {
-  checkList(options, refuse);
+  checkList(options);
   const { state = "ready", key, order, ...call } = options;
   const path = groupPathOf(topic, group);
   if (state === "dead") {

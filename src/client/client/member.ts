@@ -87,6 +87,7 @@ export class Member {
     paused: Iterable<number>,
     waitMs: number,
     signal: AbortSignal,
+    skipsDeleted: boolean,
   ): Promise<Page> {
     const query = queryOf({
       member: this.#name,
@@ -97,6 +98,7 @@ export class Member {
       limit,
       wait_ms: waitMs,
       encoding: "b64",
+      strict: skipsDeleted ? 0 : undefined,
     });
     const path = this.#path.replace("/groups/", "/consume/") + query;
     const page = await this.cluster.json<Page>({ path, waitMs, signal });
@@ -163,15 +165,14 @@ export class Member {
     };
     const taken = [...Object.keys(added), "origin_stack_trace"];
     const headerList = [
-      ...message.headerList.map(({ name, value }) => ({
-        name: taken.includes(name) ? `origin_header_${name}` : name,
-        value,
-      })),
+      ...message.headerList.map((header) =>
+        taken.includes(header.name) ? { ...header, name: `origin_header_${header.name}` } : header,
+      ),
       ...Object.entries(added).map(([name, value]) => ({ name, value })),
     ];
     const { bytes, keyBytes: key, isTombstone, eventTimeMs } = message;
     const write = async (): Promise<true> => {
-      const txn = new Transaction(this.cluster.warn).produce(deadLetter, bytes, {
+      const txn = new Transaction().produce(deadLetter, bytes, {
         key,
         headerList,
         isTombstone,

@@ -21,12 +21,16 @@ export interface WireMessage {
 
 /** One header of a record. A name may be repeated. */
 export interface Header<Of = Uint8Array> {
+  /** The base64 of `nameBytes`, if that is set. */
   readonly name: string;
+  /** Set if the name is not UTF-8. */
+  readonly nameBytes?: Uint8Array | undefined;
   readonly value: Of | null;
 }
 
+const strictDecoder = () => new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const decoder = strictDecoder();
 /** `String.fromCharCode` takes only so many arguments. */
 const PIECE_BYTES = 8192;
 
@@ -39,10 +43,9 @@ export function contentOf(value: Value): Uint8Array | string {
   // `instanceof` would miss a buffer of another realm, as under Jest.
   if (json === "{}" && kindOf(value) === "ArrayBuffer") return new Uint8Array(value as ArrayBuffer);
   if (json === undefined) throw new TypeError("A value must be bytes, a text or JSON");
-  if (json === "null" && typeof value === "number")
-    throw new TypeError(`JSON cannot hold ${value}`);
   // A replacer is slow, so it runs only if something may be lost.
-  if (json.includes("{}")) JSON.stringify(value, (_, part) => refuseOpaque(part));
+  if (json.includes("{}") || json.includes("null"))
+    JSON.stringify(value, (_, part) => refuseOpaque(part));
   return json;
 }
 
@@ -52,8 +55,10 @@ const kindOf = (value: unknown): string => Object.prototype.toString.call(value)
 export const bodyOf = (body: object): object | string =>
   kindOf(body) === "Object" || Array.isArray(body) ? contentOf(body) : body;
 
-/** Returns its argument, unless that is an object whose content JSON would drop, such as a Map or a Promise. */
+/** Returns its argument, unless JSON would drop its content, as that of a Map, a Promise or NaN. */
 export function refuseOpaque<T>(value: T): T {
+  if (typeof value === "number" && !Number.isFinite(value))
+    throw new TypeError(`JSON cannot hold ${value}`);
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
   const kind = kindOf(value);
   if (kind === "Object" || kind === "Array" || JSON.stringify(value) !== "{}") return value;
@@ -84,20 +89,46 @@ export function fromBase64(text: string): Uint8Array {
   return bytes;
 }
 
+/**
+ * The text of bytes. Throws `TypeError` if they are not UTF-8.
+ * @param field The field that has the bytes, for the message.
+ * @param isCut Whether they may end inside a character, which is then left out.
+ */
+export function textOf(bytes: Uint8Array, field: "bytes" | "keyBytes", isCut = false): string {
+  try {
+    // A decoder keeps the start of a cut character for its next call.
+    return isCut ? strictDecoder().decode(bytes, { stream: true }) : decoder.decode(bytes);
+  } catch {
+    throw new TypeError(`The ${field === "bytes" ? "value" : "key"} is not UTF-8: use ${field}`);
+  }
+}
+
+/** The key of a record as text; undefined if it has none, or one that is not UTF-8. */
+export function keyIfText(message: Message): string | undefined {
+  try {
+    return message.key;
+  } catch {
+    return undefined;
+  }
+}
+
 /** A stored value, in the form that the caller asks for. */
 export class Content {
   readonly bytes: Uint8Array;
+  readonly #isCut: boolean;
 
-  constructor(base64: string) {
+  /** @param isCut Whether these are only the first bytes of the value. */
+  constructor(base64: string, isCut = false) {
     this.bytes = fromBase64(base64);
+    this.#isCut = isCut;
   }
 
-  /** The value as text. Bytes that are not UTF-8 become U+FFFD. */
+  /** The value as text. Throws `TypeError` if it is not UTF-8. */
   text(): string {
-    return decoder.decode(this.bytes);
+    return textOf(this.bytes, "bytes", this.#isCut);
   }
 
-  /** The value parsed as JSON. Throws `SyntaxError` if it is none. */
+  /** The value parsed as JSON. Throws if it is none. */
   json<T = unknown>(): T {
     return JSON.parse(this.text()) as T;
   }
@@ -114,7 +145,7 @@ export class Message extends Content {
   readonly isTombstone: boolean;
   /** The time that the producer gave the record, if it gave one. */
   readonly eventTimeMs: number | undefined;
-  /** The headers as texts. The last of a repeated name wins. */
+  /** The headers that are UTF-8, as texts. The last of a repeated name wins. */
   readonly headers: Readonly<Record<string, string>>;
   readonly #listed: WireMessage["header_list"];
 
@@ -135,7 +166,7 @@ export class Message extends Content {
     if (this.#listed === undefined)
       return Object.entries(this.headers).map(([name, text]) => ({ name, value: bytesOf(text) }));
     return this.#listed.map(({ name, name_b64: bytes = "", value_b64: value }) => ({
-      name: name ?? decoder.decode(fromBase64(bytes)),
+      ...(name === undefined ? { name: bytes, nameBytes: fromBase64(bytes) } : { name }),
       value: value === null ? null : fromBase64(value),
     }));
   }
@@ -156,8 +187,8 @@ export class Message extends Content {
     return ms === undefined ? undefined : new Date(Number(ms));
   }
 
-  /** The key as text; undefined if the record has none. */
+  /** The key as text; undefined if the record has none. Throws `TypeError` if it is not UTF-8. */
   get key(): string | undefined {
-    return this.keyBytes && decoder.decode(this.keyBytes);
+    return this.keyBytes && textOf(this.keyBytes, "keyBytes");
   }
 }

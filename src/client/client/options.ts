@@ -1,21 +1,24 @@
-// Notices options that a program without types has misspelt or misplaced, and that would otherwise be ignored in silence.
+// Refuses options that a program without types has misspelt or misplaced, and that would otherwise be ignored in silence.
 
-/** Tells the program of something that is no error. */
-export type Warn = (text: string) => void;
-
-/** Warns of each option that the call does not have. */
-export type OptionCheck = (options: object | undefined, warn: Warn) => void;
+/** Throws `TypeError` for an option that the call does not have. */
+export type OptionCheck = (options: object | undefined) => void;
 
 /** Makes the check for a call. The compiler makes sure that `known` has every option. */
 export function optionCheck<Options>(call: string, known: Record<keyof Options, 1>): OptionCheck {
-  return (options, warn) => {
+  return (options) => {
     for (const name in options)
-      if (!(name in known))
-        warn(
-          `${call} ignores the option ${name}. Its options are ${Object.keys(known).join(", ")}`,
+      if (!Object.hasOwn(known, name))
+        throw new TypeError(
+          `${call} has no option ${name}. Its options are ${Object.keys(known).join(", ")}`,
         );
   };
 }
+
+/** The names of `CallOptions`. */
+export const CALL_OPTIONS = { signal: 1, timeoutMs: 1 } as const;
+
+/** The check for a call that has only these options. */
+export const checkCall = optionCheck<typeof CALL_OPTIONS>("The call", CALL_OPTIONS);
 
 /** Throws unless an option is left out, or is a number from 0 on. */
 export function checkMs(name: string, ms: number | undefined): void {
@@ -29,7 +32,10 @@ export interface StopOptions {
   readonly timeoutMs?: number | undefined;
 }
 
-/** In the place of a warning, for calls that would reach further than was meant if an option were ignored. */
-export const refuse: Warn = (text) => {
-  throw new TypeError(text);
-};
+const checkStopNames = optionCheck<StopOptions>("stop", { timeoutMs: 1 });
+
+/** Throws `TypeError` for a wrong option of a stop. */
+export function checkStop(options: StopOptions | undefined): void {
+  checkStopNames(options);
+  checkMs("timeoutMs", options?.timeoutMs);
+}

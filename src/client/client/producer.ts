@@ -31,9 +31,9 @@ export interface Produced {
   readonly offset: number;
   /** Whether an earlier call with the same `idempotencyKey` had stored it. */
   readonly duplicate: boolean;
-  /** Set if that call had another value, key or headers. This call's record is then not stored. */
-  readonly differs?: true;
 }
+
+const REUSED = "The idempotencyKey was used for another record, so this one is not stored";
 
 /** A call of `produce`. */
 interface Pending {
@@ -49,7 +49,7 @@ interface Pending {
 }
 
 type BatchResult =
-  | (Omit<Produced, "duplicate"> & { readonly duplicate?: boolean })
+  | (Omit<Produced, "duplicate"> & { readonly duplicate?: boolean; readonly differs?: true })
   | { readonly error: AyderErrorCode; readonly message: string };
 
 interface BatchReply {
@@ -122,7 +122,7 @@ export class Producer {
   ): void {
     const { signal, idempotencyKey, timeoutMs = this.#shared.cluster.timeoutMs } = options;
     signal?.throwIfAborted();
-    checkProduce(options, this.#shared.cluster.warn);
+    checkProduce(options);
     if (this.backlog.isFull) throw queueFull(this.backlog.bytesMax);
     const record = wireRecord(value, recordOptions);
     const hasKey = idempotencyKey !== undefined;
@@ -270,11 +270,12 @@ class TopicBuffer {
           reply: isInDoubt ? { ...result, outcome: "unknown" } : result,
         }),
       );
+    else if (call.hasKey && result.differs === true)
+      call.reject(new AyderError("idempotency_key_reused", REUSED, { reply: { ...result } }));
     else {
       // Without a key of the caller, only the client's own repeat can be a duplicate.
       const duplicate = call.hasKey && result.duplicate === true;
-      const { partition, offset, differs } = result;
-      call.resolve({ partition, offset, duplicate, ...(duplicate && differs && { differs }) });
+      call.resolve({ partition: result.partition, offset: result.offset, duplicate });
     }
   }
 

@@ -4,7 +4,7 @@ import type { Cluster } from "./cluster.ts";
 import { needing } from "./errors.ts";
 import { Hold, type WireJob } from "./job.ts";
 import type { LateReplies } from "./late-replies.ts";
-import { optionCheck, refuse } from "./options.ts";
+import { optionCheck } from "./options.ts";
 import { Queue, type QueueSettings, type Result, type Terms } from "./queue.ts";
 
 /** One of the queues of a worker. */
@@ -189,7 +189,7 @@ function sourceOf(given: string | WorkSource): WorkSource {
   const source = typeof given === "string" ? { topic: given } : given;
   if (typeof source?.topic !== "string")
     throw new TypeError("Each queue of work must be a topic, or an object with a topic");
-  checkSource(source, refuse);
+  checkSource(source);
   const { topic, weight = 1 } = source;
   if (!Number.isInteger(weight) || weight < 1 || weight > WEIGHT_MAX)
     throw new TypeError(`The weight of ${topic} must be a whole number from 1 to ${WEIGHT_MAX}`);

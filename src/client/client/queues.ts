@@ -10,7 +10,7 @@ import {
   readJob,
 } from "./listed-jobs.ts";
 import { contentOf, memberOf } from "./messages.ts";
-import { optionCheck, refuse } from "./options.ts";
+import { checkCall, optionCheck } from "./options.ts";
 import { groupPathOf, queryOf } from "./paths.ts";
 import { pausedKeyOf, Queue, type QueueSettings, type WirePausedKey } from "./queue.ts";
 
@@ -138,17 +138,19 @@ export class Queues {
     settings: QueueSettings = {},
     options?: CallOptions,
   ): Promise<void> {
+    checkCall(options);
     await new Queue(this.#cluster, topic, group).open(settings, options);
   }
 
   /** Describes a queue. Rejects with `not_found` if there is none. */
   async get(topic: string, group: string, options?: CallOptions): Promise<QueueStatus> {
+    checkCall(options);
     return statusOf(topic, group, await this.#read(topic, group, options));
   }
 
   /** Yields the queues, sorted by topic and group. The deadline is that of each page. */
   async *list(options: QueueListOptions = {}): AsyncGenerator<QueueStatus, void> {
-    checkList(options, this.#cluster.warn);
+    checkList(options);
     const { topic, ...call } = options;
     let after: string | undefined;
     do {
@@ -174,6 +176,7 @@ export class Queues {
     offset: number,
     options?: CallOptions,
   ): Promise<ListedJob> {
+    checkCall(options);
     return readJob(this.#cluster, groupPathOf(topic, group), partition, offset, options);
   }
 
@@ -274,7 +277,7 @@ export class Queues {
     options: KeyOptions = {},
     fields = {},
   ): Promise<Record<Count, number> & { more: boolean }> {
-    CHECKS[verb](options, refuse);
+    CHECKS[verb](options);
     const { key, signal, timeoutMs, ...others } = options;
     if ((key === undefined || key === null) && "key" in options && verb !== "redrive")
       throw new TypeError(`The key of queues.${verb} is ${key}: leave it out to mean all keys`);

@@ -3,9 +3,14 @@
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { unless } from "./errors.ts";
 import { bytesOf, Content, fromBase64, toBase64 } from "./messages.ts";
-import { optionCheck } from "./options.ts";
+import { CALL_OPTIONS, checkCall, optionCheck } from "./options.ts";
 import { queryOf, segmentOf } from "./paths.ts";
-import { type ScheduleSettings, type WriteOptions, wireSchedule } from "./transaction.ts";
+import {
+  type ScheduleSettings,
+  WRITE_OPTIONS,
+  type WriteOptions,
+  wireSchedule,
+} from "./transaction.ts";
 import { randomName } from "./waiting.ts";
 
 /** A schedule, as the cluster has it. Times are in milliseconds since 1970. */
@@ -60,6 +65,14 @@ const checkList = optionCheck<ScheduleListOptions>("schedules.list", {
   timeoutMs: 1,
 });
 
+type ResumeOptions = CallOptions & { readonly skipMissed?: boolean | undefined };
+
+const checkResume = optionCheck<ResumeOptions>("schedules.resume", {
+  skipMissed: 1,
+  ...CALL_OPTIONS,
+});
+const checkRun = optionCheck<WriteOptions>("schedules.run", WRITE_OPTIONS);
+
 /** The schedules of a cluster. */
 export class Schedules {
   readonly #cluster: Cluster;
@@ -75,12 +88,10 @@ export class Schedules {
     settings: ScheduleSettings,
     options?: CallOptions,
   ): Promise<Pick<Schedule, "nextMs" | "lastMs"> & { readonly changed: boolean }> {
+    checkCall(options);
     const cluster = this.#cluster;
     const call = Object.assign(cluster.limits(options), { isRepeatable: true });
-    const [path, body] = [
-      pathOf(topic, name),
-      JSON.stringify(wireSchedule(settings, cluster.warn)),
-    ];
+    const [path, body] = [pathOf(topic, name), JSON.stringify(wireSchedule(settings))];
     const set = () =>
       cluster.heeding<WireSchedule & { changed: boolean }>({ ...call, method: "PUT", path, body });
     const create = () =>
@@ -97,6 +108,7 @@ export class Schedules {
 
   /** Describes a schedule; undefined if the topic has none of this name. */
   async get(topic: string, name: string, options?: CallOptions): Promise<Schedule | undefined> {
+    checkCall(options);
     const wire = await this.#cluster
       .json<WireSchedule>({ ...options, path: pathOf(topic, name) })
       .catch(unless("schedule_not_found"));
@@ -105,7 +117,7 @@ export class Schedules {
 
   /** Yields the schedules of a topic, sorted by name. The deadline is that of each page. */
   async *list(topic: string, given: ScheduleListOptions = {}): AsyncGenerator<Schedule, void> {
-    checkList(given, this.#cluster.warn);
+    checkList(given);
     const { prefix, ...options } = given;
     let after: string | undefined;
     do {
@@ -123,6 +135,7 @@ export class Schedules {
 
   /** Cancels a schedule. Resolves to whether it existed, which is false if an attempt without a reply had deleted it. */
   async delete(topic: string, name: string, options?: CallOptions): Promise<boolean> {
+    checkCall(options);
     const call = { ...options, method: "DELETE", path: pathOf(topic, name), isRepeatable: true };
     return (await this.#cluster.json<{ deleted: boolean }>(call)).deleted;
   }
@@ -136,6 +149,7 @@ export class Schedules {
     name: string,
     options?: CallOptions,
   ): Promise<"cancelled" | "fired" | "missing"> {
+    checkCall(options);
     const call = { ...options, method: "DELETE", path: pathOf(topic, name), isRepeatable: true };
     const wire = await this.#cluster.json<{
       deleted: boolean;
@@ -149,16 +163,14 @@ export class Schedules {
 
   /** Keeps a schedule from firing until `resume`, also if it is set again. Rejects for one that has fired or ended. */
   async pause(topic: string, name: string, options?: CallOptions): Promise<void> {
+    checkCall(options);
     const path = `${pathOf(topic, name)}/pause`;
     await this.#cluster.text({ ...options, method: "POST", path, isRepeatable: true });
   }
 
   /** Ends a pause. Of the due times in it, the last or all fire now, as `missed` says, or none with `skipMissed`. */
-  async resume(
-    topic: string,
-    name: string,
-    given?: CallOptions & { readonly skipMissed?: boolean | undefined },
-  ): Promise<void> {
+  async resume(topic: string, name: string, given?: ResumeOptions): Promise<void> {
+    checkResume(given);
     const { skipMissed, ...options } = given ?? {};
     const path = `${pathOf(topic, name)}/resume`;
     const body = skipMissed ? '{"skip_missed":true}' : undefined;
@@ -169,8 +181,10 @@ export class Schedules {
   async run(
     topic: string,
     name: string,
-    { idempotencyKey = randomName(), ...options }: WriteOptions = {},
+    given: WriteOptions = {},
   ): Promise<{ readonly partition: number; readonly offset: number }> {
+    checkRun(given);
+    const { idempotencyKey = randomName(), ...options } = given;
     const { partition, offset } = await this.#cluster.json<Record<"partition" | "offset", number>>({
       ...options,
       method: "POST",

@@ -1,6 +1,7 @@
 // Runs SQL over topics.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
+import { CALL_OPTIONS, optionCheck } from "./options.ts";
 
 /** What a statement can be given. */
 export interface SqlOptions extends CallOptions {
@@ -10,6 +11,13 @@ export interface SqlOptions extends CallOptions {
   readonly since?: Date | string | undefined;
   readonly recordsMax?: number | undefined;
 }
+
+const checkSql = optionCheck<SqlOptions>("sql", {
+  params: 1,
+  since: 1,
+  recordsMax: 1,
+  ...CALL_OPTIONS,
+});
 
 /** The result of a statement. */
 export interface SqlResult<Row> {
@@ -26,8 +34,10 @@ const TIMEOUT_MS_MAX = 120_000;
 export async function sql<Row>(
   cluster: Cluster,
   statement: string,
-  { params, since, recordsMax, signal, timeoutMs = cluster.timeoutMs }: SqlOptions = {},
+  options: SqlOptions = {},
 ): Promise<SqlResult<Row>> {
+  checkSql(options);
+  const { params, since, recordsMax, signal, timeoutMs = cluster.timeoutMs } = options;
   const body = JSON.stringify({
     sql: statement,
     params,

@@ -15,11 +15,14 @@ export interface TailOptions extends StreamOptions {
   readonly from?: "latest" | "earliest" | Date | Readonly<Record<number, number>> | undefined;
   /** Default: all partitions. */
   readonly partition?: number | undefined;
+  /** Whether it goes on after records that retention has deleted before it read them. Default: it throws with `offset_out_of_range`. */
+  readonly skipDeleted?: boolean | undefined;
 }
 
 const checkTail = optionCheck<TailOptions>("tail", {
   from: 1,
   partition: 1,
+  skipDeleted: 1,
   signal: 1,
   timeoutMs: 1,
 });
@@ -33,7 +36,7 @@ export async function* tail(
   topic: string,
   options: TailOptions = {},
 ): AsyncGenerator<Message, void> {
-  checkTail(options, cluster.warn);
+  checkTail(options);
   let id: string | undefined;
   // With many partitions only some events have an id. These are the next offsets of the records since the last one.
   const beyond = new Map<number, number>();
@@ -60,15 +63,16 @@ export async function* tail(
 
 type Offsets = Readonly<Record<number, number>>;
 
-function pathOf(topic: string, { from = "latest", partition }: TailOptions, given: Offsets) {
+function pathOf(topic: string, options: TailOptions, given: Offsets): string {
+  const { from = "latest", partition, skipDeleted } = options;
   const path = `/broker/tail/${segmentOf(topic)}${partition === undefined ? "" : `/${partition}`}`;
-  const encoding = "b64";
-  if (from === "latest") return path + queryOf({ encoding });
-  if (from instanceof Date) return path + queryOf({ encoding, since_ms: from.getTime() });
+  const always = { encoding: "b64", strict: skipDeleted ? 0 : undefined };
+  if (from === "latest") return path + queryOf(always);
+  if (from instanceof Date) return path + queryOf({ ...always, since_ms: from.getTime() });
   if (from !== "earliest" && typeof from !== "object")
     throw new TypeError("from must be latest, earliest, a date or offsets by partition");
-  if (partition !== undefined) return path + queryOf({ encoding, offset: given[partition] ?? -1 });
-  return path + queryOf({ encoding, offset: -1, offsets: offsetsText(given) || undefined });
+  if (partition !== undefined) return path + queryOf({ ...always, offset: given[partition] ?? -1 });
+  return path + queryOf({ ...always, offset: -1, offsets: offsetsText(given) || undefined });
 }
 
 const offsetsIn = (id: string): Offsets =>

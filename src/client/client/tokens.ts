@@ -1,7 +1,7 @@
 // Makes short-lived tokens.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { optionCheck, refuse } from "./options.ts";
+import { optionCheck } from "./options.ts";
 
 /** What a short-lived token permits. */
 export interface TokenOptions extends CallOptions {
@@ -33,7 +33,7 @@ export class Tokens {
   async create(
     options: TokenOptions = {},
   ): Promise<{ readonly token: string; readonly expiresMs: number }> {
-    checkToken(options, refuse);
+    checkToken(options);
     const { access, topics, ttlMs, ...call } = options;
     const reply = await this.#cluster.json<{ token: string; expires_ms: number }>({
       ...call,

@@ -1,7 +1,7 @@
 // Creates, describes and deletes topics.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { optionCheck } from "./options.ts";
+import { checkCall, optionCheck } from "./options.ts";
 import { queryOf, segmentOf } from "./paths.ts";
 
 /** The settings of a new topic. */
@@ -63,7 +63,7 @@ export class Topics {
     name: string,
     given: TopicOptions = {},
   ): Promise<{ readonly partitions: number; readonly differs: readonly string[] }> {
-    checkTopic(given, this.#cluster.warn);
+    checkTopic(given);
     const { partitions, mode, ttlMs, maxBytes, partitioner, settings, ...options } = given;
     const hasRetention = ttlMs !== undefined || maxBytes !== undefined;
     const retention = hasRetention ? { ttl_ms: ttlMs, max_bytes: maxBytes } : undefined;
@@ -78,12 +78,14 @@ export class Topics {
 
   /** Describes a topic. Rejects with `topic_not_found` if there is none. */
   async get(name: string, options?: CallOptions): Promise<Topic> {
+    checkCall(options);
     const path = `/broker/topics/${segmentOf(name)}`;
     return topicOf(await this.#cluster.json({ ...options, path }));
   }
 
   /** Yields all topics, sorted by name. The deadline is that of each page. */
   async *list(options?: CallOptions): AsyncGenerator<Topic, void> {
+    checkCall(options);
     let after: string | undefined;
     do {
       const page = await this.#cluster.json<{ topics: WireTopic[]; truncated: boolean }>({
@@ -97,6 +99,7 @@ export class Topics {
 
   /** Deletes a topic with its records. The request is not repeated, because it could hit a new topic of that name. */
   async delete(name: string, options?: CallOptions): Promise<void> {
+    checkCall(options);
     const path = `/broker/topics/${segmentOf(name)}`;
     await this.#cluster.text({ ...options, method: "DELETE", path });
   }

@@ -10,7 +10,7 @@ import {
   toBase64,
   type Value,
 } from "./messages.ts";
-import { optionCheck, type Warn } from "./options.ts";
+import { optionCheck } from "./options.ts";
 import { segmentOf } from "./paths.ts";
 import { randomName } from "./waiting.ts";
 
@@ -133,7 +133,7 @@ export function wireRecord(
     value_b64: typeof content === "string" ? undefined : content && toBase64(content),
     event_time_ms: eventTimeMs,
     header_list: headerList?.map((header) => ({
-      name: header.name,
+      ...memberOf("name", header.nameBytes ?? header.name),
       ...(header.value === null ? { value: null } : memberOf("value", header.value)),
     })),
     key: typeof name === "string" ? name : undefined,
@@ -145,8 +145,8 @@ export function wireRecord(
 }
 
 /** A schedule in the JSON of a transaction or of its own route. */
-export function wireSchedule(settings: ScheduleSettings, warn: Warn): object {
-  checkSchedule(settings, warn);
+export function wireSchedule(settings: ScheduleSettings): object {
+  checkSchedule(settings);
   const { cron, timeZone, everyMs, at, missed, value = "", key, partition, headers } = settings;
   const times = { at_ms: msOf("at", at), until_ms: msOf("until", settings.until) };
   const record = wireRecord(value, { key, partition, headers });
@@ -170,11 +170,9 @@ export class Transaction {
   /** By `[topic, name]` in JSON. A schedule is in at most one of the two. */
   readonly #schedule = new Map<string, object>();
   readonly #unschedule = new Map<string, object>();
-  readonly #warn: Warn;
   readonly #stamp: Stamp | undefined;
 
-  constructor(warn: Warn, stamp?: Stamp) {
-    this.#warn = warn;
+  constructor(stamp?: Stamp) {
     this.#stamp = stamp;
   }
 
@@ -201,14 +199,14 @@ export class Transaction {
 
   /** Appends a record. The topic must exist, except in the transaction of a job. */
   produce(topic: string, value: Value, options: RecordOptions = {}): this {
-    checkRecord(options, this.#warn);
+    checkRecord(options);
     this.#produce.push({ topic, ...wireRecord(value, this.#stamp?.(options) ?? options) });
     return this;
   }
 
   /** Sets a key. It replaces an earlier change of that key in this transaction. */
   put(key: string, value: Value, options: Expiry = {}): this {
-    checkExpiry(options, this.#warn);
+    checkExpiry(options);
     const change = {
       op: "put",
       key,
@@ -234,7 +232,7 @@ export class Transaction {
 
   /** Adds a whole number to a counter. Several additions to one key become one. */
   add(key: string, by = 1, options: Expiry = {}): this {
-    checkExpiry(options, this.#warn);
+    checkExpiry(options);
     const { ttlMs } = options;
     const earlier = this.#keys.get(key) ?? { op: "add", by: 0 };
     if (earlier.op !== "add")
@@ -264,7 +262,7 @@ export class Transaction {
   /** Sets a schedule or a timer. The topic must exist. It replaces an earlier change of that schedule in this transaction. */
   schedule(topic: string, name: string, settings: ScheduleSettings): this {
     const id = JSON.stringify([topic, name]);
-    this.#schedule.set(id, { topic, name, ...wireSchedule(settings, this.#warn) });
+    this.#schedule.set(id, { topic, name, ...wireSchedule(settings) });
     this.#unschedule.delete(id);
     return this;
   }

@@ -2,7 +2,7 @@
 
 import type { AyderError } from "./errors.ts";
 import type { Job, Verdict } from "./job.ts";
-import { checkMs, optionCheck, type Warn } from "./options.ts";
+import { checkMs, optionCheck } from "./options.ts";
 import type { JobOutcome, QueueSettings } from "./queue.ts";
 import type { StoreOptions, Transaction } from "./transaction.ts";
 
@@ -62,13 +62,13 @@ const checkNames = optionCheck<WorkOptions>("work", {
   onSettled: 1,
 });
 
-/** Throws `TypeError` for a wrong option, and warns of an unknown one. */
-export function checkWork(options: WorkOptions, warn: Warn): void {
+/** Throws `TypeError` for a wrong or unknown option. */
+export function checkWork(options: WorkOptions): void {
   const { concurrency = 1, prefetch = 0 } = options;
   if (!Number.isInteger(concurrency) || concurrency < 1)
     throw new TypeError("concurrency must be a whole number, at least 1");
   if (!Number.isInteger(prefetch) || prefetch < 0)
     throw new TypeError("prefetch must be a whole number, at least 0");
   checkMs("timeoutMs", options.timeoutMs);
-  checkNames(options, warn);
+  checkNames(options);
 }

@@ -20,7 +20,7 @@ import { AyderError, cancelled, chainOf, isTransient, stopped, timedOut } from "
 import type { Hold, Job, Verdict, WireJob } from "./job.ts";
 import { LastAttempts } from "./last-attempts.ts";
 import { LateReplies } from "./late-replies.ts";
-import { checkMs, type StopOptions } from "./options.ts";
+import { checkMs, checkStop, type StopOptions } from "./options.ts";
 import type { JobOutcome, Queue, Result } from "./queue.ts";
 import type { Leased, QueueSet } from "./queue-set.ts";
 import type { Tracing } from "./tracing.ts";
@@ -114,7 +114,7 @@ export class Worker {
     policy?: Policy,
   ) {
     this.#policy = policy;
-    checkWork(options, queues.cluster.warn);
+    checkWork(options);
     this.#queues = queues;
     this.#tracing = tracing;
     this.#handler = handler;
@@ -143,7 +143,7 @@ export class Worker {
 
   /** Finishes and settles the jobs that have begun, and gives the others back. A handler must not await it. */
   stop(options?: StopOptions): Promise<void> {
-    checkMs("timeoutMs", options?.timeoutMs);
+    checkStop(options);
     afterUnless(this.done, options?.timeoutMs, () => void this.#abandon());
     this.#stopping.abort();
     this.#stepSoon();
@@ -413,7 +413,7 @@ export class Worker {
     const { job } = hold;
     const { cluster } = this.#queues;
     const span = this.#tracing?.working(job);
-    const txn = new Transaction(cluster.warn, this.#tracing?.stamp(span));
+    const txn = new Transaction(this.#tracing?.stamp(span));
     const beganMs = performance.now();
     hold.beganMs = beganMs;
     let isStored = false;

@@ -99,7 +99,8 @@ export function unavailable(
 ): Error {
   if (why instanceof InvariantError) return why;
   const said = why instanceof Error ? causeOf(url, why) : String(why);
-  return new NodeUnavailable(`Cannot ${act} at ${url.origin}: ${said}`, isPassing, refusal);
+  const text = said.replace("read with strict=0", "use --skip-deleted");
+  return new NodeUnavailable(`Cannot ${act} at ${url.origin}: ${text}`, isPassing, refusal);
 }
 
 /** The runtime's advice for programmers, which a user of a command cannot follow. */

@@ -236,7 +236,7 @@ class Target {
       const count = (counts[partition] ?? 0) + 1;
       counts[partition] = count;
       if (count !== this.#partitions[partition]?.found) continue;
-      const path = `/broker/consume/${this.#topic}/${READER}/${partition}?offset=${count - 1}&limit=1&encoding=b64`;
+      const path = `/broker/consume/${this.#topic}/${READER}/${partition}?offset=${count - 1}&limit=1&encoding=b64&strict=0`;
       const { messages } = await this.#ask(path);
       const [last] = messages as readonly {
         readonly value_b64: string | null;

@@ -6,6 +6,7 @@ import {
   CONTEXT_OPTION,
   DECODE_OPTION,
   JSON_OPTION,
+  SKIP_DELETED_OPTION,
   TOKEN_FILE_OPTION,
   TOKEN_OPTION,
 } from "./client/options.ts";
@@ -202,6 +203,7 @@ export const COMMANDS = {
         needs: "follow",
         yieldsTo: "data",
       },
+      "skip-deleted": { ...SKIP_DELETED_OPTION, yieldsTo: "data" },
       decode: DECODE_OPTION,
       context: CONTEXT_OPTION,
       token: { ...TOKEN_OPTION, yieldsTo: "data" },

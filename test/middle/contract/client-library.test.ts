@@ -144,10 +144,10 @@ describe("produce", () => {
       ...once,
       duplicate: true,
     });
-    expect(await ayder.produce("once", 2, { idempotencyKey: "k" })).toEqual({
-      ...once,
-      duplicate: true,
-      differs: true,
+    await expect(ayder.produce("once", 2, { idempotencyKey: "k" })).rejects.toMatchObject({
+      code: "idempotency_key_reused",
+      isOutcomeUnknown: false,
+      reply: { offset: once.offset },
     });
   });
 

@@ -52,6 +52,7 @@ class ConsumeOptions(TypedDict, total=False):
     timeout: Duration | None
     max_attempts: int | None
     dead_letter: str | None
+    skip_deleted: bool
     stop_timeout: Duration | None
 
 
@@ -104,6 +105,7 @@ class Consuming(Service):
         self._limit = self._limit_max = options.get("limit", 100)
         timeout = options.get("timeout")
         self._timeout = None if timeout is None else seconds_of(timeout)
+        self._skips_deleted = options.get("skip_deleted", False)
         self._dead_letter = options.get("dead_letter")
         attempts = options.get("max_attempts")
         self._attempts_max = (
@@ -183,7 +185,9 @@ class Consuming(Service):
             wait = min(
                 [SEEK_WAIT_SECONDS if self._seeks else WAIT_SECONDS, *self._held_back().values()]
             )
-            return await self._member.fetch(self._limit, self._unwanted(), wait)
+            return await self._member.fetch(
+                self._limit, self._unwanted(), wait, self._skips_deleted
+            )
         except AyderError as error:
             if not is_transient(error):
                 raise

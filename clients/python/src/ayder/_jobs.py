@@ -12,7 +12,7 @@ from ._cluster import Cluster, group_path, one_call
 from ._errors import AyderError, unless, unsupported
 from ._keys import pages
 from ._queues import describe, is_old, only
-from ._records import Content, Key, Wire, bytes_of, given, time_of
+from ._records import Content, Key, Wire, bytes_of, given, text_of, time_of
 
 DISCARD_MAX = 10_000
 KEPT = "dead jobs without a dead-letter topic"
@@ -25,14 +25,15 @@ class JobInfo(Content):
     """A job in its queue. Its key and its value are cut after 1,024 bytes."""
 
     def __init__(self, state: Listed | Literal["settled"], wire: Wire) -> None:
-        super().__init__(b64decode(wire.get("value_b64") or ""))
+        value = b64decode(wire.get("value_b64") or "")
+        self.is_cut: bool = wire.get("value_bytes", 0) > len(value)
+        """Whether the record's value is longer than `value`."""
+        super().__init__(value, self.is_cut)
         self.state = state
         self.partition: int = wire["partition"]
         self.offset: int = wire["offset"]
         self.key_bytes = None if wire.get("key_b64") is None else b64decode(wire["key_b64"])
-        self.key = None if self.key_bytes is None else self.key_bytes.decode(errors="replace")
-        self.is_cut: bool = wire.get("value_bytes", 0) > len(self.value)
-        """Whether the record's value is longer than `value`."""
+        self._key_size: int = wire.get("key_bytes", 0)
         self.headers: dict[str, str] = wire.get("headers", {})
         self.attempts: int = wire.get("attempts", 0)
         self.merged_from: int | None = wire.get("merged_from")
@@ -43,6 +44,12 @@ class JobInfo(Content):
         self.timestamp = None if wire.get("timestamp_ms") is None else time_of(wire["timestamp_ms"])
         self.until = time_of(wire["until_ms"]) if "until_ms" in wire else None
         """When its lease, delay or backoff ends."""
+
+    @property
+    def key(self) -> str | None:
+        """Raises ValueError if it is not UTF-8."""
+        key = self.key_bytes
+        return None if key is None else text_of(key, "key_bytes", self._key_size > len(key))
 
     def __repr__(self) -> str:
         return f"<JobInfo {self.partition}/{self.offset} {self.state}>"

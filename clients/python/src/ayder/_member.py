@@ -56,7 +56,9 @@ class Member:
         with unless("topic_not_found", "wrong_group_mode"):
             await self._cluster.request("POST", f"{self._path}/reset", body, repeatable=True)
 
-    async def fetch(self, limit: int, paused: Iterable[int], wait: float) -> Wire:
+    async def fetch(
+        self, limit: int, paused: Iterable[int], wait: float, skips_deleted: bool
+    ) -> Wire:
         """Joins the group, and reads a page of the partitions that it holds."""
         # A new leader gives these to others only when their holder has said that it is done.
         held = self._held if monotonic() < self._held_until else []
@@ -68,6 +70,7 @@ class Member:
             limit=limit,
             wait_ms=ms_of(wait),
             encoding="b64",
+            strict=0 if skips_deleted else None,
         )
         path = self._path.replace("/groups/", "/consume/", 1) + query
         page: Wire = await self._cluster.send(Call("GET", path, wait=wait))

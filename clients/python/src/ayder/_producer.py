@@ -175,5 +175,7 @@ def _outcome_of(record: Pending, result: Wire, is_in_doubt: bool) -> Produced | 
         return with_outcome(AyderError(result["error"], result["message"], 0, result), is_in_doubt)
     # Without a key of the caller, only the client's own repeat can be a duplicate.
     duplicate = record.has_key and result.get("duplicate", False)
-    differs = duplicate and result.get("differs", False)
-    return Produced(result["partition"], result["offset"], duplicate, differs)
+    if duplicate and result.get("differs"):
+        message = "The idempotency_key was used for another record, so this one is not stored"
+        return AyderError("idempotency_key_reused", message, 0, result)
+    return Produced(result["partition"], result["offset"], duplicate)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import math
 from base64 import b64decode, b64encode
@@ -115,6 +116,12 @@ class RecordOptions(TypedDict, total=False):
     tombstone: bool
 
 
+def _name_of(name: str) -> Wire:
+    if not isinstance(name, str) or name.isascii():
+        return {"name": name}
+    return field_of("name", name.encode(errors="surrogateescape"))
+
+
 @dataclass(frozen=True, slots=True)
 class Record:
     """A record to write. Records with the same key go to one partition, and keep their order."""
@@ -141,7 +148,7 @@ class Record:
         if trace and all(name != "traceparent" for name, _ in headers):
             headers = [one for one in headers if one[0] != "tracestate"] + list(trace.items())
         listed = [
-            {"name": name, **({"value": None} if value is None else field_of("value", value))}
+            _name_of(name) | ({"value": None} if value is None else field_of("value", value))
             for name, value in headers
         ]
         return fields | given(
@@ -161,19 +168,25 @@ class Produced:
     offset: int
     duplicate: bool = False
     """Whether an earlier call with the same `idempotency_key` had stored it."""
-    differs: bool = False
-    """Whether that call had another value, key or headers. This record is then not stored."""
+
+
+def text_of(content: bytes, field: Literal["value", "key_bytes"], is_cut: bool = False) -> str:
+    """`field` has the bytes. With `is_cut`, they may end inside a character."""
+    try:
+        return codecs.utf_8_decode(content, "strict", not is_cut)[0]
+    except UnicodeDecodeError:
+        raise ValueError(f"These bytes are not UTF-8: use `{field}`") from None
 
 
 class Content:
     """A stored value, in the form that the caller asks for."""
 
-    def __init__(self, value: bytes) -> None:
-        self.value = value
+    def __init__(self, value: bytes, is_cut: bool = False) -> None:
+        self.value, self._is_cut = value, is_cut
 
     def text(self) -> str:
-        """The value as a string. Bytes that are not UTF-8 become U+FFFD."""
-        return self.value.decode(errors="replace")
+        """The value as a string. Raises ValueError if it is not UTF-8."""
+        return text_of(self.value, "value", self._is_cut)
 
     def json(self) -> Any:
         """The value parsed as JSON. Raises ValueError if it is none."""
@@ -191,7 +204,7 @@ class Message(Content):
         self.is_tombstone = wire["value_b64"] is None
         self.key_bytes = b64decode(wire["key_b64"]) if "key_b64" in wire else None
         self.headers: dict[str, str] = wire.get("headers", {})
-        """As strings. The last of a repeated name wins."""
+        """Those that are UTF-8, as strings. The last of a repeated name wins."""
         self._wire = wire
 
     def __repr__(self) -> str:
@@ -199,7 +212,8 @@ class Message(Content):
 
     @property
     def key(self) -> str | None:
-        return None if self.key_bytes is None else self.key_bytes.decode(errors="replace")
+        """Raises ValueError if it is not UTF-8."""
+        return None if self.key_bytes is None else text_of(self.key_bytes, "key_bytes")
 
     @property
     def timestamp(self) -> datetime:
@@ -213,14 +227,17 @@ class Message(Content):
 
     @property
     def header_list(self) -> list[tuple[str, bytes | None]]:
-        """The headers in their order, with repeated names and the exact bytes of their values."""
+        """The headers in their order, with repeated names and the exact bytes of their values.
+
+        Bytes of a name that are not UTF-8 are surrogate escapes, which a write turns back.
+        """
         if "header_list" not in self._wire:
             return [(name, text.encode()) for name, text in self.headers.items()]
         return [
             (
                 one["name"]
                 if "name" in one
-                else b64decode(one["name_b64"]).decode(errors="replace"),
+                else b64decode(one["name_b64"]).decode(errors="surrogateescape"),
                 None if one["value_b64"] is None else b64decode(one["value_b64"]),
             )
             for one in self._wire["header_list"]

@@ -98,17 +98,23 @@ def tail(
     start: Start | Mapping[int, int] = "latest",
     partition: int | None = None,
     timeout: Duration | None = None,
+    skip_deleted: bool = False,
 ) -> AsyncGenerator[list[Message], None]:
     """Yields each record once as it arrives, and those of a partition in order.
 
     `start` can be the first offset by partition; other partitions then start at their first record.
-    `timeout` after its start, it raises `timed_out`.
+    `timeout` after its start, it raises `timed_out`. If retention has deleted its next record, it
+    raises `offset_out_of_range`, or with `skip_deleted` goes on.
     """
-    return within(timeout, _records(cluster, topic, start, partition))
+    return within(timeout, _records(cluster, topic, start, partition, skip_deleted))
 
 
 async def _records(
-    cluster: Cluster, topic: str, start: Start | Mapping[int, int], partition: int | None
+    cluster: Cluster,
+    topic: str,
+    start: Start | Mapping[int, int],
+    partition: int | None,
+    skips_deleted: bool,
 ) -> AsyncGenerator[list[Message], None]:
     known: str | None = None
     first = dict(start) if isinstance(start, Mapping) else {}
@@ -132,6 +138,7 @@ async def _records(
         query = query_of(encoding="b64", offset=first.get(partition, -1))
     else:
         query = query_of(encoding="b64", offset=-1, offsets=_offsets_text(first) or None)
+    query += "&strict=0" if skips_deleted else ""
     path = f"/broker/tail/{segment_of(topic)}{'' if partition is None else f'/{partition}'}{query}"
     async with aclosing(follow(cluster, path, last_id)) as arrivals:
         async for events in arrivals:

@@ -1,7 +1,7 @@
 // What applications get of the console's lists and actions, through `Tasks`.
 
 import { unless } from "../errors.ts";
-import { optionCheck, refuse } from "../options.ts";
+import { optionCheck } from "../options.ts";
 import { Handle } from "../tasks/handle.ts";
 import { idOf, PRIORITIES, type Priority, stemOf, type TaskId } from "../tasks/record.ts";
 import type { Shared } from "../tasks/set-state.ts";
@@ -87,7 +87,7 @@ const checkChoice = optionCheck<TaskChoice>("A choice of tasks", {
 
 /** A wrong or empty part must not make an action take more than was meant. */
 function filterOf(state: Tab, choice: TaskChoice): TaskFilter {
-  checkChoice(choice, refuse);
+  checkChoice(choice);
   const filter = { ...choice, id: idOf<undefined>(choice.id) };
   if (!Object.hasOwn(TABS, state))
     throw new TypeError(`The state must be one of ${Object.keys(TABS).join(", ")}`);

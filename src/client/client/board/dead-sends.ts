@@ -89,7 +89,13 @@ export class DeadSends {
     const from =
       cursor.offset === undefined ? { since_ms: this.#sinceMs } : { offset: cursor.offset };
     // Nodes up to 0.8.0 ignore `only`, and send the values too.
-    const query = queryOf({ ...from, only: "keys", limit: 1000, consistency: "linearizable" });
+    const query = queryOf({
+      ...from,
+      strict: 0,
+      only: "keys",
+      limit: 1000,
+      consistency: "linearizable",
+    });
     const path = `/broker/consume/${this.#set}.${cursor.priority}/${GROUP}/${cursor.partition}${query}`;
     const page = await this.#ayder.cluster.json<Page>({ path });
     for (const { key = "", offset, timestamp_ms: sentMs } of page.messages) {

@@ -146,7 +146,7 @@ async function startsOf(
     const page = await cluster
       .json<{ keys: { key: string; value: string }[] }>({ path, signal })
       .catch(unless("forbidden"));
-    for (const { key, value } of page?.keys ?? []) starts.set(key, new Content(value).text());
+    for (const { key, value } of page?.keys ?? []) starts.set(key, new Content(value, true).text());
   }
   return starts;
 }

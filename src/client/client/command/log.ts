@@ -1,5 +1,6 @@
 // The lines that `ayder-worker` writes to standard output.
 
+import { keyIfText } from "../messages.ts";
 import type { Job, JobOutcome } from "../mod.ts";
 
 /** The lines of one reply share a write. */
@@ -19,7 +20,7 @@ export function logTask(
   const task = job.headers["task"] ?? "";
   const fields = {
     task,
-    id: job.key?.slice(task.length + 1),
+    id: keyIfText(job)?.slice(task.length + 1),
     attempt: job.attempt,
     outcome,
     ms: Math.round(ms),

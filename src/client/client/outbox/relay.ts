@@ -1,8 +1,8 @@
 // Moves the committed rows of an outbox to their topics. The Python client shares the statements and the locks.
 
 import type { Cluster } from "../cluster.ts";
-import { AyderError, causeOf, isTransient } from "../errors.ts";
-import { checkMs, type StopOptions } from "../options.ts";
+import { AyderError, causeOf, isTransient, unless } from "../errors.ts";
+import { checkStop, type StopOptions } from "../options.ts";
 import { type Produced, Producer } from "../producer.ts";
 import { untraced } from "../untraced.ts";
 import { afterUnless, onAbort, pause } from "../waiting.ts";
@@ -95,7 +95,7 @@ export class Relay {
 
   /** Finishes the rows that it has taken. After `timeoutMs` it leaves them to the next relay. */
   stop(options?: StopOptions): Promise<void> {
-    checkMs("timeoutMs", options?.timeoutMs);
+    checkStop(options);
     afterUnless(this.done, options?.timeoutMs, () => this.#abandoning.abort());
     this.#stopping.abort();
     return this.done;
@@ -180,7 +180,7 @@ export class Relay {
         if (outcome?.status === "fulfilled") {
           stored.push(row.id);
           this.#refusals.versions.delete(row.id);
-          if (!outcome.value.duplicate) batches.pass(row);
+          if (outcome.value?.duplicate === false) batches.pass(row);
         } else if (!(this.#held.has(topic) || batches.isHeld(row))) {
           batches.refuse(row);
           this.#fail(row, outcome?.reason, row === rows[0]);
@@ -191,18 +191,21 @@ export class Relay {
     return stored;
   }
 
-  async #produce(row: Row): Promise<Produced> {
+  /** Undefined: the row was stored before somebody changed it. */
+  async #produce(row: Row): Promise<Produced | undefined> {
     const [headers, error] = [headersOf(row), "invalid_parameter" as const];
     if (headers === undefined)
       throw new AyderError(error, "The headers must be a JSON object of strings", {
         reply: { error },
       });
-    return this.#producer.produce(row.topic, row.value, {
-      key: row.key ?? undefined,
-      headers,
-      idempotencyKey: row.uuid,
-      signal: this.#abandoning.signal,
-    });
+    return this.#producer
+      .produce(row.topic, row.value, {
+        key: row.key ?? undefined,
+        headers,
+        idempotencyKey: row.uuid,
+        signal: this.#abandoning.signal,
+      })
+      .catch(unless("idempotency_key_reused"));
   }
 
   /** Holds back the row's key or its topic. Of the rows that are refused again, only a topic's first is reported. */

@@ -3,7 +3,7 @@
 
 import type { Cluster } from "../cluster.ts";
 import { contentOf, refuseOpaque, type Value } from "../messages.ts";
-import { checkMs, optionCheck, refuse } from "../options.ts";
+import { checkMs, optionCheck } from "../options.ts";
 import { segmentOf } from "../paths.ts";
 import type { Tracing } from "../tracing.ts";
 import type { RecordOptions } from "../transaction.ts";
@@ -71,7 +71,7 @@ export class Outbox {
     value: Value,
     options: OutboxOptions = {},
   ): Promise<void> {
-    checkProduce(options, refuse);
+    checkProduce(options);
     const span = this.#tracing?.sending(topic);
     try {
       await execute(db, INSERT, rowOf(topic, value, span?.stamp(options) ?? options));
@@ -85,7 +85,7 @@ export class Outbox {
 
   /** Starts to move committed rows to their topics, each once. Several relays take turns. */
   relay(pool: OutboxPool, options: RelayOptions = {}): Relay {
-    checkRelay(options, this.#cluster.warn);
+    checkRelay(options);
     if (!("totalCount" in Object(pool) || typeof Object(pool).begin === "function"))
       throw new TypeError("A relay needs a Pool of node-postgres, or sql of postgres.js or Bun");
     return new Relay(this.#cluster, pool, options);

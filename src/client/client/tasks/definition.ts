@@ -2,7 +2,7 @@
 
 import type { Job, Verdict } from "../job.ts";
 import { contentOf } from "../messages.ts";
-import { checkMs, optionCheck, refuse } from "../options.ts";
+import { checkMs, optionCheck } from "../options.ts";
 import type { Transaction } from "../transaction.ts";
 import type { LastAttempt } from "./record.ts";
 
@@ -72,7 +72,7 @@ export function definitionOf(
   handler: TaskHandler<never, unknown>,
   options: TaskOptions,
 ): Definition {
-  checkTask(options, refuse);
+  checkTask(options);
   const { attempts = 5 } = options;
   if (typeof handler !== "function")
     throw new TypeError("The handler of a task must be a function");

@@ -2,7 +2,6 @@
 
 import { AyderError, type AyderErrorCode, chainOf } from "../errors.ts";
 import { Hold, holdOf, type Job, reasonOf, traceOf, type Verdict, type WireJob } from "../job.ts";
-import type { Warn } from "../options.ts";
 import type { Tracing } from "../tracing.ts";
 import { Transaction } from "../transaction.ts";
 import type { JobHandler } from "../work-options.ts";
@@ -62,12 +61,11 @@ export function begin(
   { topic, wire }: Order,
   handler: JobHandler,
   tracing: Tracing | undefined,
-  warn: Warn,
 ): Begun {
   const hold = new Hold(topic, GROUP, wire, 0);
   const { job } = hold;
   const span = tracing?.working(job);
-  const txn = new Transaction(warn, tracing?.stamp(span));
+  const txn = new Transaction(tracing?.stamp(span));
   const run = async (): Promise<Report> => {
     try {
       await (span ? span.run(() => handler(job, txn)) : handler(job, txn));

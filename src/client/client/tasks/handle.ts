@@ -24,7 +24,7 @@ import { refText } from "../board/listed.ts";
 import type { CallOptions } from "../cluster.ts";
 import { AyderError, isTransient } from "../errors.ts";
 import type { JobState } from "../listed-jobs.ts";
-import { checkMs } from "../options.ts";
+import { checkCall, checkMs } from "../options.ts";
 import { groupPathOf } from "../paths.ts";
 import { after, onAbort, orAbort, pause } from "../waiting.ts";
 import {
@@ -164,7 +164,9 @@ export class Handle<Result> implements TaskHandle<Result> {
     return this.#shared.ayder.cluster.json({ path, signal });
   }
 
-  async result({ timeoutMs, signal }: CallOptions = {}): Promise<Result> {
+  async result(options: CallOptions = {}): Promise<Result> {
+    checkCall(options);
+    const { timeoutMs, signal } = options;
     checkMs("timeoutMs", timeoutMs);
     // A stalled watch must not make a short wait miss a stored result.
     if ((timeoutMs ?? Infinity) < 4 * POLL_MS_MIN) this.#seen = undefined;

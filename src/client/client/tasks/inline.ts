@@ -2,7 +2,6 @@
 
 import { Hold, reasonOf } from "../job.ts";
 import { bytesOf, toBase64 } from "../messages.ts";
-import type { Warn } from "../options.ts";
 import { Transaction } from "../transaction.ts";
 import { afterFailure, type Definition, outcomeText } from "./definition.ts";
 import type { TaskHandle } from "./handle.ts";
@@ -29,7 +28,6 @@ interface Sent {
 export async function runInline<Result>(
   definition: Definition,
   { topic, id, record, text }: Sent,
-  warn: Warn,
   hooks: readonly TaskHook<TaskRun>[],
 ): Promise<InlineHandle<Result>> {
   const encoded = (content: string): string => toBase64(bytesOf(content));
@@ -42,7 +40,7 @@ export async function runInline<Result>(
     headers,
   };
   const wire = { ...stored, ...(key !== undefined && { key_b64: encoded(key) }), lease: "" };
-  let [txn, attempt, shown]: [Transaction, number, unknown] = [new Transaction(warn), 1, undefined];
+  let [txn, attempt, shown]: [Transaction, number, unknown] = [new Transaction(), 1, undefined];
   const progress = (next: unknown): void => {
     shown = next;
   };
@@ -64,7 +62,7 @@ export async function runInline<Result>(
       outcome = storedOf(definition, result);
       break;
     }
-    txn = new Transaction(warn);
+    txn = new Transaction();
     const verdict =
       hold.verdict.kind === "retry" ? afterFailure(definition, job, hold.verdict) : hold.verdict;
     if (verdict.kind === "retry") attempt += 1;

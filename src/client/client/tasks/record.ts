@@ -3,7 +3,7 @@
 import type { Cluster } from "../cluster.ts";
 import { AyderError } from "../errors.ts";
 import type { Keys } from "../keys.ts";
-import { bytesOf, contentOf, type Message } from "../messages.ts";
+import { bytesOf, contentOf, keyIfText, type Message } from "../messages.ts";
 import type { Outbox } from "../outbox.ts";
 import type { Producer } from "../producer.ts";
 import type { Queues } from "../queues.ts";
@@ -125,6 +125,18 @@ export function recordOf(name: string, args: unknown, id: string | undefined, pr
   return { value, key: id === undefined ? undefined : `${name}/${id}`, headers: { task: name } };
 }
 
+/** Why the arguments of a task cannot be handed to its handler: `JSON.parse` would round an integer. Otherwise undefined. */
+export function roundingIn(json: string): string | undefined {
+  if (!/\d{16}/.test(json)) return undefined;
+  const bare = json.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  // JavaScript prints a large number with its shortest digits, and not with its exact ones.
+  const isRounded = (digits: string): boolean =>
+    digits.length > 308 ||
+    (`${Number(digits)}` !== digits && BigInt(Number(digits)) !== BigInt(digits));
+  const digits = bare.match(/(?<![\d.])\d{16,}(?![\d.eE])/g)?.find(isRounded);
+  return digits && `A number cannot hold the argument ${digits.slice(0, 40)}: send it as a string`;
+}
+
 /** The task in a record, or why it is none. */
 export function taskIn(message: Message):
   | {
@@ -134,10 +146,10 @@ export function taskIn(message: Message):
       readonly json: string;
     }
   | string {
-  const [name, { key }] = [message.headers["task"], message];
+  const [name, key] = [message.headers["task"], keyIfText(message)];
   if (!isName(name)) return `${NO_TASK}it has no header "task" with a name`;
   const id = key?.startsWith(`${name}/`) ? key.slice(name.length + 1) : undefined;
-  if (key !== undefined && !isId(id))
+  if (message.keyBytes !== undefined && !isId(id))
     return `${NO_TASK}its key is not ${name}/ID, with 1 to ${ID_BYTES_MAX} bytes in ID`;
   try {
     const json = message.text() || "{}";

@@ -82,7 +82,7 @@ export class Results {
   ): Promise<void> {
     const { cluster } = this.#ayder;
     const key = `${this.namespace}/${keyOf(kind, place)}`;
-    const txn = new Transaction(cluster.warn).put(key, value, { ttlMs });
+    const txn = new Transaction().put(key, value, { ttlMs });
     if (!mayReplace) txn.expect(key, 0);
     await store(cluster, txn, { isOptional: true }).catch(unless("cas_mismatch"));
   }

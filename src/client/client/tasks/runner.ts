@@ -33,11 +33,11 @@ import {
   type LastAttempt,
   NO_TASK,
   type Priority,
+  roundingIn,
   type SendAddress,
   taskIn,
 } from "./record.ts";
 import type { Shared } from "./set-state.ts";
-import { warnOfRounding } from "./warnings.ts";
 
 const UNKNOWN = "Unknown task ";
 /** The most unknown jobs that are remembered, and how long one that does not come back is. */
@@ -128,7 +128,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     const definition = this.#definitionOf(job);
     if (definition === undefined)
       return this.#postpone(job) ? undefined : job.reject(UNKNOWN + name);
-    const refusal = refusalOf(definition, job);
+    const refusal = refusalOf(definition, job) ?? roundingIn(task.json);
     if (refusal !== undefined) return job.reject(refusal);
     const place = this.#placeOf(job, task);
     const { elsewhere, hooks, ayder } = this.#deps;
@@ -136,7 +136,6 @@ export class Runner implements Omit<Policy, "prepare"> {
     const kept = ttlMs === undefined ? undefined : { key: this.#outcomeKey(place), ttlMs };
     if (kept !== undefined) this.#results.set(job, kept);
     if (elsewhere !== undefined) return void (await elsewhere(job, txn));
-    warnOfRounding(name, task.json, ayder.cluster.warn);
     // An earlier attempt may have stored an error, which no longer holds.
     if (job.isRedriven || job.hasExpired || job.attempt > attemptsOf(definition, job))
       await ayder.keys

@@ -49,7 +49,7 @@ export const portOf = (served: Served): CommandPort => ({
   work: (options, elsewhere) => work(served, options, elsewhere),
   serve: (report) => {
     const { run } = new Runner({ ...served, unknownMs: UNKNOWN_MS, report });
-    return (order) => begin(order, run, served.tracing, served.ayder.cluster.warn);
+    return (order) => begin(order, run, served.tracing);
   },
   isWriting: () => served.results.progressing > 0,
   elapsedMs: (job) => performance.now() - (holdOf(job).beganMs ?? 0),

@@ -19,7 +19,7 @@ import { emptySet } from "../board/empty.ts";
 import type { Tab } from "../board/search.ts";
 import type { Limits } from "../cluster.ts";
 import { unless } from "../errors.ts";
-import { checkMs, optionCheck, refuse } from "../options.ts";
+import { checkMs, optionCheck } from "../options.ts";
 import type { OutboxConnection } from "../outbox.ts";
 import type { Tracing } from "../tracing.ts";
 import {
@@ -59,7 +59,7 @@ import { Results } from "./results.ts";
 import { type CommandPort, portOf, type TaskWorker, type TaskWorkOptions } from "./serving.ts";
 import { countsOf, eachTopic, type Shared, stateOfId, type TaskCounts } from "./set-state.ts";
 import { setUp, setUpOnce } from "./setup.ts";
-import { delayCheck, warnOfNonFinite } from "./warnings.ts";
+import { delayCheck } from "./warnings.ts";
 
 /** How a set of tasks works. */
 export interface TasksOptions {
@@ -161,7 +161,7 @@ export class Tasks {
     tracing: Tracing | undefined,
     options: TasksOptions = {},
   ) {
-    checkTasks(options, refuse);
+    checkTasks(options);
     if (typeof set !== "string" || !/^[\w.-]{1,200}$/.test(set))
       throw new TypeError("The name of a set of tasks must have only letters, digits, _, . and -");
     this.#shared = { ayder, set, results: new Results(ayder, set) };
@@ -244,7 +244,6 @@ export class Tasks {
 
   #recordOf({ name, args, id, priority, attempts }: Sending): TaskRecord {
     const record = recordOf(name, args, id, priority);
-    warnOfNonFinite(name, args, record.value, this.#shared.ayder.cluster.warn);
     if (attempts !== undefined) Object.assign(record.headers, attemptsHeader(attempts));
     return record;
   }
@@ -271,7 +270,7 @@ export class Tasks {
     await this.#prepared(limits);
     const timer = timersOf(name, id)[kind];
     if (kind === "schedule") {
-      const txn = new Transaction(ayder.cluster.warn);
+      const txn = new Transaction();
       for (const other of PRIORITIES) txn.unschedule(`${set}.${other}`, timer);
       txn.schedule(`${set}.${priority}`, timer, settings);
       if (await store(ayder.cluster, txn, limits).catch(unlessOutOfReach)) return;
@@ -293,7 +292,7 @@ export class Tasks {
     const [topic, delayMs] = [`${set}.${priority}`, Math.max(1, Math.ceil(ms))];
     return this.#hooked(send, async ({ value, ...record }) => {
       const key = throttleKeyOf(set, name, id);
-      const txn = new Transaction(cluster.warn, this.#tracing?.stamp());
+      const txn = new Transaction(this.#tracing?.stamp());
       txn
         .expect(key, 0)
         .put(key, "1", { ttlMs: delayMs })
@@ -318,7 +317,7 @@ export class Tasks {
     args?: object,
     options: SendOptions & Partial<Within> = {},
   ): Promise<TaskHandle | undefined> {
-    checkSend(options, refuse);
+    checkSend(options);
     const { ayder, set } = this.#shared;
     const {
       id: givenId,
@@ -350,12 +349,7 @@ export class Tasks {
         const definition = this.#definitions.get(name);
         if (definition === undefined) throw new TypeError(`The task ${name} is not defined`);
         const text = `${set}/${stemOf({ priority, partition: 0, offset: 0, name, id })}${this.#sent++}`;
-        const ran = await runInline(
-          definition,
-          { topic, id, record, text },
-          ayder.cluster.warn,
-          this.#runHooks,
-        );
+        const ran = await runInline(definition, { topic, id, record, text }, this.#runHooks);
         this.#inline.set(text, ran);
         return ran;
       }

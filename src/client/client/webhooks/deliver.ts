@@ -3,7 +3,7 @@
 import { AyderError, causeOf } from "../errors.ts";
 import type { Job } from "../job.ts";
 import { bytesOf, fromBase64, toBase64 } from "../messages.ts";
-import { checkMs, optionCheck, refuse } from "../options.ts";
+import { checkMs, optionCheck } from "../options.ts";
 import { after, onAbort } from "../waiting.ts";
 import { type Head, isFieldValue, type NetworkOptions, type Post, post } from "./post.ts";
 
@@ -97,7 +97,7 @@ function endpointOf(options: DeliverOptions): {
   readonly url: URL;
   readonly keys: readonly Uint8Array[];
 } {
-  checkDeliver(options, refuse);
+  checkDeliver(options);
   checkMs("timeoutMs", options.timeoutMs);
   const url = URL.canParse(options.url) ? new URL(options.url) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol))

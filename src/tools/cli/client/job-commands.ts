@@ -118,7 +118,7 @@ function signalGroup({ pid }: Bun.Subprocess, name: NodeJS.Signals): void {
   }
 }
 
-function variablesOf({ partition, offset, attempt, keyBytes, key }: Job): readonly string[] {
+function variablesOf({ partition, offset, attempt, keyBytes }: Job): readonly string[] {
   const all = [
     `AYDER_PARTITION=${partition}`,
     `AYDER_OFFSET=${offset}`,
@@ -127,6 +127,6 @@ function variablesOf({ partition, offset, attempt, keyBytes, key }: Job): readon
   if (keyBytes === undefined) return all;
   all.push(`AYDER_KEY_B64=${keyBytes.toBase64()}`);
   // A variable ends at the first NUL.
-  if (isUtf8(keyBytes) && !keyBytes.includes(0)) all.push(`AYDER_KEY=${key}`);
+  if (isUtf8(keyBytes) && !keyBytes.includes(0)) all.push(`AYDER_KEY=${Buffer.from(keyBytes)}`);
   return all;
 }

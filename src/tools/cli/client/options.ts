@@ -28,6 +28,11 @@ export const CA_OPTION = {
   completes: "file",
 } as const satisfies Option;
 
+/** The `--skip-deleted` option of commands that read a topic in order. */
+export const SKIP_DELETED_OPTION = {
+  summary: "Go on if retention has deleted records before they were read, instead of failing.",
+} as const satisfies Option;
+
 /** The `--decode` option of commands that read records. */
 export const DECODE_OPTION = {
   summary: "Decode Avro, Protobuf and JSON records by the schemas in your registry's topic.",

@@ -136,6 +136,12 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
 }
 
 /** A table has the first line of each reason, and a column of tasks if a job has one. */
+/** The key or the value of a job as a table shows it. */
+function contentOf(job: Fields, name: "key" | "value"): unknown {
+  const base64 = job[`${name}_b64`];
+  return typeof base64 === "string" ? `(base64) ${base64}` : job[name];
+}
+
 function printJobs(session: Session, jobs: readonly Fields[]): void {
   const start = (text: unknown): string => String(text ?? "-").slice(0, VALUE_CHARS_MAX);
   const taskOf = (job: Fields): unknown => (job["headers"] as Fields | undefined)?.["task"];
@@ -149,8 +155,8 @@ function printJobs(session: Session, jobs: readonly Fields[]): void {
       String(job["state"]),
       (job["attempts"] as number | undefined) ?? "-",
       ...task.map(() => start(taskOf(job))),
-      start(job["key"]),
-      start(job["value"]),
+      start(contentOf(job, "key")),
+      start(contentOf(job, "value")),
       String(job["reason"] || "-").replace(/\r?\n.*/s, " …"),
     ],
   );

@@ -1,5 +1,6 @@
 // `ayder consume` and `ayder tail`: print the records of a topic.
 
+import { isUtf8 } from "node:buffer";
 import type { WireMessage } from "../../../client/client/mod.ts";
 import { DECODE_PATH, type DecodedMessage, Decoding, type PartName } from "../decoding.ts";
 import type { Given } from "../parse.ts";
@@ -13,8 +14,8 @@ interface Message {
   readonly partition: number;
   readonly offset: number;
   readonly timestamp_ms: number;
-  readonly value?: string | null;
-  readonly key?: string;
+  readonly value?: string | null | undefined;
+  readonly key?: string | undefined;
   readonly value_b64?: string | null;
   readonly key_b64?: string;
 }
@@ -23,29 +24,35 @@ const PAGE_RECORDS = 1000;
 /** The consumer group that `ayder consume` uses when none is given. No offset is committed, so the node never creates the group. */
 const NO_GROUP = "ayder.consume";
 
-/** Prints one record. With `isRaw`, prints only the bytes of its value. */
+/** Prints one record. With `raw`, prints only the bytes of its value. */
 function printMessage(
   { output, isJson }: Pick<Session, "output" | "isJson">,
   message: Message,
-  isRaw: boolean,
+  { raw, b64 }: Form,
 ): void {
-  if (isRaw) printBytes(output, Buffer.from(message.value_b64 ?? "", "base64"), "\n");
-  else output.print(isJson ? JSON.stringify(message) : messageText(message, output));
+  if (raw) printBytes(output, Buffer.from(message.value_b64 ?? "", "base64"), "\n");
+  else output.print(isJson ? JSON.stringify(message) : messageText(message, output, b64));
 }
 
-function messageText(message: Message, { style }: Output): string {
+/** @param isBase64 Whether the user has asked for base64. If not, it is marked, because it could pass for text. */
+function messageText(message: Message, { style }: Output, isBase64: boolean): string {
   const time = new Date(message.timestamp_ms).toISOString().replace("T", " ").slice(0, 23);
   const place = `${message.partition}:${message.offset}`;
-  const name = message.key ?? message.key_b64;
+  const marked = (base64: string | null | undefined): string | null | undefined =>
+    base64 && !isBase64 ? `${style.dim("(base64)")} ${base64}` : base64;
+  const name = message.key ?? marked(message.key_b64) ?? undefined;
   const key = name === undefined ? "" : `${style.bold(name)}  `;
-  return `${style.dim(`${time}  ${place}`)}  ${key}${message.value ?? message.value_b64 ?? style.dim("(null)")}`;
+  return `${style.dim(`${time}  ${place}`)}  ${key}${message.value ?? marked(message.value_b64) ?? style.dim("(null)")}`;
 }
 
 /** The options that say how records are printed. */
 type Form = Pick<Given<"tail">["values"], "raw" | "b64" | "decode" | "context">;
 
-const encodingOf = ({ raw, b64, decode }: Form): string | undefined =>
-  raw || b64 || decode ? "b64" : undefined;
+/** The URL parameters that a consume and a tail share. */
+const optionsOf = (values: Form & Pick<Given<"tail">["values"], "skip-deleted">) => ({
+  encoding: values.raw || values.b64 || values.decode ? "b64" : undefined,
+  strict: values["skip-deleted"] ? 0 : undefined,
+});
 
 /** The members that show a key or a value under `--decode`, each with its JSON text. */
 function membersOf(
@@ -58,10 +65,15 @@ function membersOf(
   const member = (end: string, value: unknown) => [name + end, JSON.stringify(value)] as const;
   if (json !== undefined) return [[name, json], member("_schema", { id, subject, version, type })];
   if (error !== undefined) return [member("_b64", base64), member("_error", error)];
-  return [isBase64 ? member("_b64", base64) : member("", base64 && textOf(base64))];
+  const text = isBase64 ? undefined : base64 && textOf(base64);
+  return [text === undefined ? member("_b64", base64) : member("", text)];
 }
 
-const textOf = (base64: string): string => Buffer.from(base64, "base64").toString();
+/** Undefined if the bytes are not UTF-8. */
+function textOf(base64: string): string | undefined {
+  const bytes = Buffer.from(base64, "base64");
+  return isUtf8(bytes) ? bytes.toString() : undefined;
+}
 
 function printDecoded({ output, isJson }: Session, decoded: DecodedMessage, form: Form): void {
   const { message, value } = decoded;
@@ -78,14 +90,14 @@ function printDecoded({ output, isJson }: Session, decoded: DecodedMessage, form
     );
     output.print(`{${members.map(([name, json]) => `"${name}":${json}`)}}`);
   } else {
-    const shown = (name: PartName, base64: string): string =>
+    const shown = (name: PartName, base64: string): string | undefined =>
       decoded[name]?.json ?? (form.b64 || decoded[name] ? base64 : textOf(base64));
     const { key_b64: key, value_b64: bytes } = message;
     const texts = {
       ...(key !== undefined && { key: shown("key", key) }),
       value: bytes && shown("value", bytes),
     };
-    output.print(messageText({ ...message, ...texts }, output));
+    output.print(messageText({ ...message, ...texts }, output, form.b64));
   }
 }
 
@@ -102,7 +114,7 @@ function printerOf(session: Session, topic: string, form: Form, isEndless: boole
   return {
     print: async (messages) => {
       if (decoding === undefined)
-        for (const message of messages) printMessage(session, message, form.raw);
+        for (const message of messages) printMessage(session, message, form);
       else
         for (const decoded of await decoding.decode(messages as readonly WireMessage[]))
           printDecoded(session, decoded, form);
@@ -138,7 +150,7 @@ export function consume({ values, words: [topic = "", group] }: Given<"consume">
     path: `${path}${queryOf({
       ...start,
       limit: Math.min(PAGE_RECORDS, records),
-      encoding: encodingOf(values),
+      ...optionsOf(values),
     })}`,
   });
   const first = since === undefined ? { offset: group === undefined ? "0" : undefined } : { since };
@@ -202,7 +214,7 @@ export function tail({ values, words: [topic = ""] }: Given<"tail">): Plan {
   const { partition, since } = values;
   checkSince(since);
   const place = partition === undefined ? "" : `/${partition}`;
-  const query = queryOf({ since, encoding: encodingOf(values) });
+  const query = queryOf({ since, ...optionsOf(values) });
   const request = {
     act: `tail ${topic}`,
     path: `/broker/tail/${encodeURIComponent(topic)}${place}${query}`,

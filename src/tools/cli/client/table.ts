@@ -2,7 +2,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import type { CommandSpec, Option } from "../option.ts";
-import { CLIENT_OPTIONS, CONTEXT_OPTION, DECODE_OPTION } from "./options.ts";
+import { CLIENT_OPTIONS, CONTEXT_OPTION, DECODE_OPTION, SKIP_DELETED_OPTION } from "./options.ts";
 import { QUEUE_COMMAND } from "./queue-table.ts";
 import { TASK_COMMAND } from "./task-table.ts";
 
@@ -20,7 +20,7 @@ const RAW = {
   summary: "Print only the values, one per line: as they are stored, or as --decode gives them.",
 } as const satisfies Option;
 const B64 = {
-  summary: "Print values and keys as base64, which keeps bytes that are not UTF-8.",
+  summary: "Print all values and keys as base64, not only those that are not UTF-8.",
   yieldsTo: "raw",
 } as const satisfies Option;
 const TOPIC = { name: "topic", summary: "The topic." } as const;
@@ -210,6 +210,7 @@ export const CLIENT_COMMANDS = {
       },
       partition: PARTITION,
       since: SINCE,
+      "skip-deleted": SKIP_DELETED_OPTION,
       raw: RAW,
       b64: B64,
       decode: DECODE_OPTION,
@@ -229,6 +230,7 @@ export const CLIENT_COMMANDS = {
     options: {
       partition: PARTITION,
       since: SINCE,
+      "skip-deleted": SKIP_DELETED_OPTION,
       raw: RAW,
       b64: B64,
       decode: DECODE_OPTION,

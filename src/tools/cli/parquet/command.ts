@@ -54,9 +54,11 @@ export async function exportParquet(
   for (;;) {
     const startMs = performance.now();
     let undecoded: number | undefined;
-    const { records, files, passedOver } = await job.catchUp(output).finally(() => {
-      undecoded = decoding?.report(output);
-    });
+    const { records, files, passedOver } = await job
+      .catchUp(output, values["skip-deleted"])
+      .finally(() => {
+        undecoded = decoding?.report(output);
+      });
     if (files > 0 || passedOver > 0 || !values.follow)
       output.print(
         values.json
@@ -100,7 +102,7 @@ class Export {
   }
 
   /** Exports at least the records that the topic has now. */
-  async catchUp(output: Output): Promise<Progress> {
+  async catchUp(output: Output, skipsDeleted: boolean): Promise<Progress> {
     const partitions = await this.#lookUp();
     if (this.#decoding === undefined) this.#version ??= await this.#adopt(partitions.length);
     else {
@@ -114,6 +116,7 @@ class Export {
       topic: this.#topic,
       group: this.#group,
       decoding: this.#decoding,
+      skipsDeleted,
       store: async (draft) => {
         const { records, passedOver } = await this.#writeFile(draft);
         if (passedOver > 0)

@@ -32,6 +32,8 @@ export interface ReaderOptions {
   readonly topic: string;
   readonly group: string;
   readonly decoding: Decoding | undefined;
+  /** Whether it goes on after records that retention has deleted before it read them. */
+  readonly skipsDeleted?: boolean;
   /** Must commit the draft's records, because the next draft of its partition begins at the group's position. */
   readonly store: (draft: Draft) => Promise<void>;
   /** The memory for the files of partitions that are read together. One more file may be full beside them. */
@@ -219,9 +221,9 @@ export class TopicReader {
   }
 
   async #consume<T extends Page>(place: string, query: string): Promise<T> {
-    const { ask, topic, group } = this.#options;
+    const { ask, topic, group, skipsDeleted } = this.#options;
     const names = `${encodeURIComponent(topic)}/${encodeURIComponent(group)}`;
-    const path = `/broker/consume/${names}${place}?encoding=b64&limit=1000&${query}`;
+    const path = `/broker/consume/${names}${place}?encoding=b64&limit=1000&${query}${skipsDeleted ? "&strict=0" : ""}`;
     return (await ask(path)) as unknown as T;
   }
 }

@@ -207,7 +207,7 @@ class Loader {
   async #holds(record: SavedRecord, from: number, end: number): Promise<boolean> {
     const { topic, partition, key_b64: key, value_b64: value } = recordPart(record);
     for (let offset = from; offset < end; ) {
-      const query = queryOf({ offset, limit: 1000, encoding: "b64" });
+      const query = queryOf({ offset, limit: 1000, encoding: "b64", strict: 0 });
       const page = await this.#ask(`/broker/consume/${topic}/ayder.reload/${partition}${query}`);
       const messages = page["messages"] as readonly Fields[];
       if (messages.some((one) => one["value_b64"] === value && one["key_b64"] === key)) return true;

@@ -368,24 +368,38 @@ test("hooks carry a header to the run, and cannot hide a failure", async () => {
   expect(seen).toEqual(["error", "t u false", "t u true"]);
 });
 
-test("changed numbers, an unknown task and a delay beyond the retention each warn once", async () => {
+test("an unknown task and a delay beyond the retention each warn once", async () => {
   await using world = await started();
-  const { ayder, tasks, warnings } = world;
+  const { tasks, warnings } = world;
   const task = tasks.define("t", () => undefined);
-  await task.send({ a: null, b: '\\"12345678901234567891', c: 0.1 + 0.2, d: 2 ** 53 });
   await task.send({}, { delayMs: 6 * 86_400_000 });
   await tasks.work(DRAIN).done;
   expect(warnings).toEqual([]);
 
   for (let i = 0; i < 2; i++) {
-    await task.send({ a: [Number.NaN] }, { delayMs: 8 * 86_400_000 });
-    await ayder.produce("mail.high", '{"a":9007199254740993}', { headers: { task: "t" } });
+    await task.send({}, { delayMs: 8 * 86_400_000 });
     await tasks.send("other");
   }
   await tasks.work(DRAIN).done;
-  expect(warnings).toEqual(
-    [/NaN/, /retention/, /rounded/, /unknown/].map((text) => expect.stringMatching(text)),
-  );
+  expect(warnings).toEqual([/retention/, /unknown/].map((text) => expect.stringMatching(text)));
+});
+
+test("a handler never gets other numbers than those that were sent", async () => {
+  await using world = await started();
+  const { ayder, tasks } = world;
+  const seen: object[] = [];
+  const task = tasks.define("t", (args: object) => void seen.push(args));
+  const exact = { a: null, b: '\\"12345678901234567891', c: 0.1 + 0.2, d: 2 ** 53, e: 2 ** 64 };
+
+  await task.send(exact);
+  await expect(task.send({ a: [Number.NaN] })).rejects.toThrow("JSON cannot hold NaN");
+  await ayder.produce("mail.high", '{"a":9007199254740993}', { headers: { task: "t" } });
+  await tasks.work(DRAIN).done;
+
+  expect(seen).toEqual([exact]);
+  expect((await tasks.list("dead")).tasks).toMatchObject([
+    { error: expect.stringContaining("cannot hold the argument 9007199254740993") },
+  ]);
 });
 
 test("a cancellation does not wait for the search of a long backlog", async () => {

@@ -26,26 +26,66 @@ const stored = (init: RequestInit) =>
     results: JSON.parse(`${init.body}`).records.map(() => ({ partition: 0, offset: 0 })),
   });
 
-test("warnings of the node and ignored options reach the program, each once", async () => {
+test("warnings of the node and of the client reach the program, each once", async () => {
   await using world = await started();
   const { ayder } = world;
-  await ayder.topics.create("week", { ttlMs: 7 * 86_400_000 });
+  await ayder.topics.create("week");
 
-  for (const _ of [1, 2]) await ayder.produce("week", 1, { delayMs: 14 * 86_400_000 });
-  await ayder.produce("jobs", 1, { idempotency_key: "k" } as object);
+  for (const _ of [1, 2]) await ayder.schedules.put("week", "s", { everyMs: 1e6, until: 1e12 });
+  await ayder.produce("jobs", 1);
   await ayder.work("jobs", "q", (job, txn) => txn.put("a/b", 1) && job.reject(), {
     untilEmpty: true,
-    deadLetter: "dead",
-  } as object).done;
+  }).done;
 
   expect(world.warnings).toEqual(
-    [
-      "deleted before it is due",
-      "produce ignores the option idempotency_key",
-      "work ignores the option deadLetter",
-      "stores nothing of its txn",
-    ].map((text) => expect.stringContaining(text)),
+    ["Schedule s has ended", "stores nothing of its txn"].map((text) =>
+      expect.stringContaining(text),
+    ),
   );
+});
+
+test("every call refuses an option that it does not have, and sends nothing", async () => {
+  const sent: unknown[] = [];
+  const ayder = new Ayder({ fetch: async (url) => Response.json(sent.push(url)) });
+  const { groups, keys, queues, schedules, topics } = ayder;
+  const odd = { colour: "red" } as never;
+  const calls: readonly (() => unknown)[] = [
+    () => new Ayder(odd),
+    () => ayder.produce("t", 1, odd),
+    () => ayder.tail("t", odd).next(),
+    () => ayder.consume("t", "g", () => undefined, odd),
+    () => ayder.work("t", "g", () => undefined, odd),
+    () => ayder.sql("select 1", odd),
+    () => ayder.transact(() => undefined, odd),
+    () => ayder.transact((txn) => txn.produce("t", 1, odd)),
+    () => ayder.transact((txn) => txn.put("n/k", 1, odd)),
+    () => ayder.transact((txn) => txn.schedule("t", "s", odd)),
+    () => topics.create("t", odd),
+    () => topics.delete("t", odd),
+    () => groups.get("t", "g", odd),
+    () => groups.reset("t", "g", "latest", odd),
+    () => keys.get("n/k", odd),
+    () => keys.put("n/k", 1, odd),
+    () => keys.add("n/k", 1, odd),
+    () => keys.delete("n/k", odd),
+    () => keys.list("n", odd).next(),
+    () => keys.watch("n", odd).next(),
+    () => queues.put("t", "g", {}, odd),
+    () => queues.list(odd).next(),
+    () => queues.discard("t", "g", odd),
+    () => schedules.put("t", "s", odd),
+    () => schedules.list("t", odd).next(),
+    ...(["get", "delete", "cancel", "pause", "resume", "run"] as const).map(
+      (verb) => () => schedules[verb]("t", "s", odd),
+    ),
+  ];
+
+  for (const call of calls)
+    expect([`${call}`, `${await failure(Promise.try(call))}`]).toEqual([
+      `${call}`,
+      expect.stringMatching(/^TypeError: .* has no option colour/),
+    ]);
+  expect(sent).toEqual([]);
 });
 
 test("a value that JSON would empty is refused", async () => {
@@ -59,7 +99,7 @@ test("a value that JSON would empty is refused", async () => {
     /a/,
   ];
 
-  for (const value of [...opaque, { inner: [new Map([[1, 2]])] }, Number.NaN])
+  for (const value of [...opaque, { inner: [new Map([[1, 2]])] }, Number.NaN, { a: [1 / 0] }])
     expect(await failure(ayder.produce("t", value))).toBeInstanceOf(TypeError);
   expect(await failure(ayder.produce("t", 1, { headers: new Map() as never }))).toBeInstanceOf(
     TypeError,

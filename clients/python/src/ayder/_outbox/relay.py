@@ -155,10 +155,13 @@ class Relaying(Service):
             except AyderError as error:
                 failure = error
             for row in batch:
-                if isinstance(outcome := row.record.outcome or failure, Produced):
+                outcome = row.record.outcome or failure
+                # The row was stored before somebody changed it.
+                is_changed = getattr(row.record.outcome, "code", "") == "idempotency_key_reused"
+                if isinstance(outcome, Produced) or is_changed:
                     stored.append(row.id)
                     self.refusals.versions.pop(row.id, None)
-                    if not outcome.duplicate:
+                    if isinstance(outcome, Produced) and not outcome.duplicate:
                         batches.passed(row)
                 elif outcome is not None and not (topic in self._held or batches.is_held(row)):
                     batches.refuse(row)

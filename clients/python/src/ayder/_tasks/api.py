@@ -33,7 +33,6 @@ from .._runtime import runtime
 from .._transaction import Transaction, check_names, store
 from . import verbs
 from .board_api import AsyncBoard, Board, Verb
-from .cautions import check_integers
 from .crew import Crew
 from .definition import (
     Definition,
@@ -346,10 +345,7 @@ class _Tasks(Generic[W]):
         self, name: str, args: Mapping[str, object] | None = None, **options: Unpack[SendOptions]
     ) -> Prepared[Any]:
         """A send for `send_many`, which needs no definition."""
-        cluster = self._space.cluster
-        send: Prepared[Any] = Prepared(name, {} if args is None else args, options, cluster.encoder)
-        check_integers(cluster, send)
-        return send
+        return Prepared(name, {} if args is None else args, options, self._space.cluster.encoder)
 
     async def _set_up(self) -> None:
         if self._inline is None:

@@ -2,32 +2,16 @@
 
 from __future__ import annotations
 
-import json
 import math
-import re
 from contextlib import suppress
 from time import monotonic
-from typing import Any
 
 from .._cluster import Call, Cluster
 from .._errors import AyderError
-from .definition import DAY, Prepared
+from .definition import DAY
 
 RETENTION_SECONDS = 7 * DAY
 READ_SECONDS = 1
-_LONG_NUMBER = re.compile(r"[0-9]{16}")
-
-
-def check_integers(cluster: Cluster, send: Prepared[Any]) -> None:
-    def check(digits: str) -> None:
-        if float(digits) != int(digits):
-            cluster.warn(
-                f"The arguments of {send.name} have an integer that a double cannot hold, "
-                "so a JavaScript handler gets it rounded: send it as a string"
-            )
-
-    if _LONG_NUMBER.search(send.value):
-        json.loads(send.value, parse_int=check)
 
 
 class Retention:

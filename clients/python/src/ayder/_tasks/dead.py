@@ -66,7 +66,7 @@ class NewestSends:
             f"/broker/consume/{topic}/{GROUP}/{partition}",
             self._cursors[topic, partition],
         )
-        page = await self._space.cluster.get(path, **KEYS_PAGE, **start)
+        page = await self._space.cluster.get(path, **KEYS_PAGE, **start, strict=0)
         for record in page["messages"]:
             key, sent_ms = record.get("key"), record["timestamp_ms"]
             if key not in self._newest or sent_ms < self._newest[key][0]:

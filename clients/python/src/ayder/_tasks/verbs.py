@@ -65,7 +65,7 @@ async def _newest_outcome(space: Space, name: str, id: str) -> State:
     for (topic, partition), entry in last.items() if len(last) > 1 else ():
         path, offset = f"/broker/consume/{topic}/{GROUP}/{partition}", int(entry.key[-16:])
         reply = await cluster.get(
-            path, offset=offset, limit=1, encoding="b64", consistency="linearizable"
+            path, offset=offset, limit=1, encoding="b64", strict=0, consistency="linearizable"
         )
         for wire in reply["messages"]:
             times[topic, partition] = wire["timestamp_ms"] if wire["offset"] == offset else 0

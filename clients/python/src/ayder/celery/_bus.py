@@ -96,7 +96,7 @@ class Mailbox:
     async def _consume(self, bus: str, wait: int, **query: int) -> Wire:
         # A follower that lags would replay old commands, such as `shutdown`.
         path = f"/broker/consume/{self._site.prefix}.{bus}/{GROUP}/0"
-        path += query_of(consistency="linearizable", wait_ms=wait * 1000, **query)
+        path += query_of(consistency="linearizable", wait_ms=wait * 1000, strict=0, **query)
         return dict(await self._site.cluster.send(Call("GET", path, wait=wait)))
 
 

@@ -85,7 +85,7 @@ class Store:
     def call(self, place: Place, history: History) -> Call | None:
         """Reads the task's record. The queue's view of a job would cut its arguments."""
         topic = self._topic(place)
-        query = f"offset={place.offset}&limit=1&encoding=b64&consistency=linearizable"
+        query = f"offset={place.offset}&limit=1&encoding=b64&strict=0&consistency=linearizable"
         path = f"/broker/consume/{topic}/{GROUP}/{place.partition}?{query}"
         for wire in self.client.request("GET", path)["messages"]:
             if wire["offset"] == place.offset:

@@ -90,9 +90,10 @@ function Detail({
 }): VNode {
   const topic = job.letter === undefined ? queue.topic : (queue.dead_letter ?? "");
   const { partition, offset } = job.letter ?? job;
-  const query = queryOf({ offset, limit: 1, encoding: "b64" });
+  const query = queryOf({ offset, limit: 1, encoding: "b64", strict: 0 });
   const loaded = useReply(path`/broker/consume/${topic}/console/${partition}` + query, Infinity);
-  const record = loaded.data?.messages[0];
+  // If the record is deleted, the node returns a later one.
+  const record = loaded.data?.messages.find((one: Pick<Job, "offset">) => one.offset === offset);
   const value = useMemo(() => bytesOf(record?.value_b64 ?? null), [record]);
   const link = (name: string, place: Pick<Job, "partition" | "offset">): VNode => (
     <a href={href(["topics", name], { partition: place.partition, offset: place.offset })}>

@@ -394,7 +394,7 @@ for (const [name, [waitsIn, ask], ...answers] of TABLE)
       const topic = state.byName("t");
       if (topic === undefined || topic.id === oldId) return;
       expect([topic.partitions, topic.nextOffset[0], topic.settingsText, topic.rule.ttlMs]).toEqual(
-        [1, 0, "", 0],
+        [1, 0, '{"partitioner":"murmur2"}', 0],
       );
       expect([state.groups.sizeOf(topic.id), [...state.queues.all(topic.id)]]).toEqual([0, []]);
     });

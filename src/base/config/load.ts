@@ -210,12 +210,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     httpThreadsFrom: settings.RF_HTTP_THREADS_FROM,
     memoryBytes,
     refusesForMemory: settings.RF_MEMORY_BYTES !== "off",
-    inflightBytesMax:
-      settings.RF_INFLIGHT_BYTES ??
-      Math.max(
-        settings.RF_BODY_BYTES_MAX,
-        Math.min(INFLIGHT_BYTES_MAX, Math.floor(memoryBytes * INFLIGHT_MEMORY_SHARE)),
-      ),
+    inflightBytesMax: settings.RF_INFLIGHT_BYTES ?? inflightBytesOf(settings, memoryBytes),
     waitingReadersMax: settings.RF_WAITING_READERS_MAX ?? waitingReadersOf(memoryBytes),
     ...queriesOf(settings, memoryBytes),
     ...sizesOf(settings, values),
@@ -261,6 +256,13 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   if (problems.length > 0) return fail({ problems, notices });
   return succeed({ config: Object.freeze(config), notices });
 }
+
+/** The default for the bodies in flight, which always leaves room for the largest one. */
+const inflightBytesOf = (settings: Settings, memoryBytes: number): number =>
+  Math.max(
+    settings.RF_BODY_BYTES_MAX,
+    Math.min(INFLIGHT_BYTES_MAX, Math.floor(memoryBytes * INFLIGHT_MEMORY_SHARE)),
+  );
 
 /** Only the operator opens a node to the network: a token that a package has generated does not. */
 function httpHostOf(

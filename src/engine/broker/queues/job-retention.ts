@@ -50,14 +50,17 @@ const limits = ({ ttlMs, maxBytes }: RetentionRule): boolean => isLimit(ttlMs) |
 export function threatsTo({ state }: Replica, queue: Queue, topic: Topic): Threats | undefined {
   const { isLossy, isRetaining, deadLetter } = queue.settings;
   if (isLossy) return undefined;
-  const isLimited = topic.nextOffset.some((_, partition) => limits(state.ruleOf(topic, partition)));
+  const keepsDead = deadLetter === "" || queue.dead.size > 0;
+  const isLimited =
+    (keepsDead || !isRetaining) &&
+    topic.nextOffset.some((_, partition) => limits(state.ruleOf(topic, partition)));
   const [letters, all] = [state.byName(deadLetter), state.ruleAt(undefined, undefined)];
   const inherits =
     letters?.settings.isKept === false &&
     ((letters.rule.ttlMs === 0 && isLimit(all.ttlMs)) ||
       (letters.rule.maxBytes === 0 && isLimit(all.maxBytes)));
   const unfinished = isLimited && !isRetaining;
-  const dead = isLimited && (deadLetter === "" || queue.dead.size > 0);
+  const dead = isLimited && keepsDead;
   if (!unfinished && !dead && !inherits) return undefined;
   return { unfinished, dead, letters: inherits ? deadLetter : undefined };
 }

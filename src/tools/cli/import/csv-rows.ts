@@ -66,22 +66,7 @@ async function typedRows(
 ): Promise<Rows> {
   const names = namesOf(layout.labels, note);
   const keyAt = options.key === undefined ? -1 : indexOf(names, "--key", options.key);
-  const texts = indexesOf(names, "--text", options.texts);
-  const numbers = indexesOf(names, "--number", options.numbers);
-  const both = numbers.find((at) => texts.includes(at));
-  if (both !== undefined) throw new BadInput(`--number ${names[both]}: must not be in --text too`);
-  const booleans = indexesOf(names, "--boolean", options.booleans ?? []);
-  const twice = booleans.find((at) => texts.includes(at) || numbers.includes(at));
-  if (twice !== undefined)
-    throw new BadInput(`--boolean ${names[twice]}: must not be in --text or --number too`);
-  const columns = names.map((name, at) => {
-    const [isNumbers, isBooleans] = [numbers.includes(at), booleans.includes(at)];
-    return {
-      name,
-      at,
-      column: new Column(name, { decimal: options.decimal, isNumbers, isBooleans }),
-    };
-  });
+  const { texts, columns } = columnsOf(names, options);
   /** The columns with empty cells that `--null` does not cover. */
   const gaps = new Set<number>();
   const nulls = new Nulls(options.nulls, names);
@@ -164,9 +149,40 @@ async function typedRows(
   };
 }
 
+/** A column of a table, at its place in a row. */
+interface Placed {
+  readonly name: string;
+  readonly at: number;
+  readonly column: Column;
+}
+
+/** The columns with the types that the options give them, and the places of those in `--text`. */
+function columnsOf(
+  names: readonly string[],
+  options: TableOptions,
+): { readonly texts: readonly number[]; readonly columns: readonly Placed[] } {
+  const texts = indexesOf(names, "--text", options.texts);
+  const numbers = indexesOf(names, "--number", options.numbers);
+  const both = numbers.find((at) => texts.includes(at));
+  if (both !== undefined) throw new BadInput(`--number ${names[both]}: must not be in --text too`);
+  const booleans = indexesOf(names, "--boolean", options.booleans ?? []);
+  const twice = booleans.find((at) => texts.includes(at) || numbers.includes(at));
+  if (twice !== undefined)
+    throw new BadInput(`--boolean ${names[twice]}: must not be in --text or --number too`);
+  const columns = names.map((name, at) => {
+    const [isNumbers, isBooleans] = [numbers.includes(at), booleans.includes(at)];
+    return {
+      name,
+      at,
+      column: new Column(name, { decimal: options.decimal, isNumbers, isBooleans }),
+    };
+  });
+  return { texts, columns };
+}
+
 /** One note each for the columns that are empty, and for those whose strings may be meant as booleans or as null. */
 function* notesOfStrings(
-  columns: readonly { name: string; at: number; column: Column }[],
+  columns: readonly Placed[],
   texts: readonly number[],
   gaps: ReadonlySet<number>,
 ): Generator<string> {

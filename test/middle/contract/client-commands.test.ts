@@ -66,6 +66,7 @@ test("produce reads lines, consume prints lines, and a group gets each record on
   expect(linesOf(await run("ayder groups"))).toEqual([]);
   expect(linesOf(await run("ayder topics"))).toMatchObject([
     { topic: "t", retention: { ttl_ms: 604_800_000 } },
+    { topic: "t.dead" },
   ]);
   expect(linesOf(await run("ayder topics delete t"))).toEqual([
     { ok: true, deleted: true, deleted_count: 30_002 },
@@ -287,8 +288,9 @@ test("a queue's dead jobs are listed, retried and discarded, and the queue is em
   const run = async (script: string) => linesOf((await shell(node.url, script)).out);
   const queue = (action: string, flags = "") => run(`ayder queue ${action} t q ${flags}`);
   await run("seq 3 | ayder produce t --partition 0");
-  expect(await queue("create", "--attempts 1 --by-key --coalesce --max-leased 2")).toMatchObject([
-    { coalesce: true, max_leased: 2 },
+  const options = "--attempts 1 --by-key --coalesce --max-leased 2 --no-retain --no-dead-letter";
+  expect(await queue("create", options)).toMatchObject([
+    { coalesce: true, max_leased: 2, retain: false, dead_letter: null },
   ]);
   await queue("work", "--until-empty -- sh -c 'echo one >&2; echo two >&2; exit 3'");
   const dead = {
@@ -405,6 +407,7 @@ test("a command says what it has not done, and a dry run changes nothing", async
   expect(await run("ayder groups delete t q --dry-run")).toMatchObject(quiet);
   expect(linesOf((await run("ayder topics; ayder queue list")).out)).toMatchObject([
     { topic: "t" },
+    { topic: "t.dead" },
     { topic: "t", group: "q", ready: 0 },
   ]);
 

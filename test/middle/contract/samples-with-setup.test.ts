@@ -100,7 +100,8 @@ test.if(hasTools("promtool"))(
   async () => {
     const directory = testDirectory();
     const [jobs] = await sampleOf("docs/reference/metrics.md", "scrape_configs");
-    await Bun.write(join(directory, "prometheus.yml"), jobs);
+    await Bun.write(join(directory, "ayder-token"), "dev");
+    await Bun.write(join(directory, "prometheus.yml"), jobs.replace("/etc/prometheus", directory));
     await run("promtool check config prometheus.yml", directory);
     await using node = await startNode({ dataDir: join(directory, "data") });
     const parsed = Bun.YAML.parse(jobs) as { scrape_configs: { metrics_path?: string }[] };

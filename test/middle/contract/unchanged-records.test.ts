@@ -113,28 +113,21 @@ describe.each(["0", "2"])("with %s HTTP threads", (threads) => {
     expect(headers.get("access-control-expose-headers")).toContain("ayder-covers");
   });
 
-  test("a delay beyond the retention gets a warning, unless the queues retain their jobs", async () => {
-    await create("d", { retention: { ttl_ms: 600_000 } });
+  test("a delay is stored as a header, and holds its job back", async () => {
+    await create("d");
     await send("/broker/groups/d/q", { mode: "queue" }, {}, "PUT");
-    const transact = (delay: object) =>
-      send("/broker/txn", { produce: [{ topic: "d", partition: 0, value: "x", ...delay }] });
-    const warnings = [expect.stringContaining("600000 ms")];
     const later = Date.now() + 3_600_000;
-    expect((await transact({ delay_ms: 500_000 })).warnings).toBeUndefined();
-    expect((await transact({ not_before_ms: later })).warnings).toEqual(warnings);
+    for (const delay of [{ delay_ms: 500_000 }, { not_before_ms: later }])
+      await send("/broker/txn", { produce: [{ topic: "d", partition: 0, value: "x", ...delay }] });
+    // An HTTP thread answers only after it has learnt the topic.
+    for (let i = 0; i < 5; i++) await produce("d", "partition=0&delay_ms=700000");
+
     expect(await headersIn("d")).toEqual([
       { "delay-ms": "500000" },
       { "not-before-ms": `${later}` },
+      ...Array(5).fill({ "delay-ms": "700000" }),
     ]);
     expect((await send("/broker/lease", { topic: "d", group: "q" })).messages).toEqual([]);
-    // An HTTP thread answers only after it has learnt the topic.
-    for (let i = 0; i < 5; i++) {
-      expect((await produce("d")).warnings).toBeUndefined();
-      expect((await produce("d", "delay_ms=700000")).warnings).toEqual(warnings);
-    }
-    const changed = await send("/broker/groups/d/q", { mode: "queue", retain: true }, {}, "PUT");
-    expect(changed).toMatchObject({ retain: true });
-    expect(await produce("d", "delay_ms=700000")).not.toHaveProperty("warnings");
   });
 
   test("a transaction takes the commit of a consume, and a refusal names its part", async () => {

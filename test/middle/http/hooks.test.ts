@@ -122,9 +122,12 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     "the events of 0.4.0 are repeats after an upgrade",
     async () => {
       const options = { dataDir: join(directory, "old"), env: { RF_HOOKS: JSON.stringify(HOOKS) } };
+      const env = {
+        RF_HOOKS: JSON.stringify(HOOKS, (name, it) => (name === "id_header" ? undefined : it)),
+      };
       for (const isNew of [false, true]) {
         await using one = await startNode(
-          isNew ? options : { ...options, program: release!.program },
+          isNew ? options : { ...options, env, program: release!.program },
         );
         for (const hook of HOOK_NAMES)
           expect((await deliver(one.url, hook, "old")).duplicate).toBe(isNew);

@@ -76,7 +76,7 @@ const keys = (table: string, limits: object, keyOf: (i: number) => string): Row 
 });
 
 const TIMER = { at_ms: 4_102_444_800_000 };
-const QUEUE = { mode: "queue", lease_ms: 600_000 };
+const QUEUE = { mode: "queue", lease_ms: 600_000, dead_letter: null };
 
 /** Creates a topic with a queue and some jobs. */
 async function queueWithJobs(scene: Scene, team: string, topic: string, jobs: number, delayMs = 0) {

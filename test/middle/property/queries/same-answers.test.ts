@@ -17,7 +17,8 @@ test(`queries and joins give the same answers as SQL (SEED=${SEED})`, async () =
   const pick = <T>(choices: readonly T[]): T => choices[random.below(choices.length)] as T;
   await using node = await startHttpNode();
   const post = async (path: string, body: object) => {
-    const reply = await fetch(`${node.url}${path}?timeout_ms=120000`, {
+    const query = path === "/broker/topics" ? "" : "?timeout_ms=120000";
+    const reply = await fetch(`${node.url}${path}${query}`, {
       method: "POST",
       headers: { authorization: "Bearer dev" },
       body: JSON.stringify(body),

@@ -37,7 +37,7 @@ test("a dead job is listed with its stack trace and causes, and is redriven by i
   }
   await ayder.work("in", "w", sendMail, {
     ...DRAIN,
-    queue: { maxAttempts: 1 },
+    queue: { maxAttempts: 1, deadLetter: null },
     onSettled: (_job, _outcome, reason) => told.push(reason),
   }).done;
   await waitUntil("both are dead", async () => (await queues.get("in", "w")).deadKept === 2);
@@ -359,7 +359,7 @@ test.each([
     ).done;
 
     expect(ends).toEqual([end]);
-    expect(await Array.fromAsync(world.ayder.topics.list())).toHaveLength(creates === "1" ? 3 : 1);
+    expect(await Array.fromAsync(world.ayder.topics.list())).toHaveLength(creates === "1" ? 4 : 2);
   },
 );
 
@@ -399,7 +399,7 @@ test("an older node is told from bad input, and the missing feature is named", a
     },
   });
   const { ayder, queues } = world;
-  await queues.put("in", "w");
+  await queues.put("in", "w", { deadLetter: null });
   await world.fill("in", 1);
   const featureOf = (call: Promise<unknown>) =>
     call.catch((error) => error.reply.feature ?? error.code);

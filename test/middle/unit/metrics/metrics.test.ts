@@ -59,6 +59,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
     readersCutOff: 0,
     hooks: new Map([["payments", new HookCounts()]]),
     refusals: { skippedEvents: 0, review: () => [{ topic: "orders" }] },
+    lostReaders: { review: () => [] },
     forwarded: { answered: 2, unreachable: 1, unknown: 0 },
     traffic: () => ({ recordsIn: 1, bytesIn: 10, recordsOut: 2, bytesOut: 20 }),
   };
@@ -298,7 +299,9 @@ test("every rule of alerts.yml has a summary, and uses only existing metrics", a
   expect(alerts.filter((alert) => !/summary: ".+"/.test(alert))).toEqual([]);
   expect(await unknownNames(rules)).toEqual([]);
   await expectAccepted("rules", rules);
-  await expectAccepted("config", /^```yaml\n([\s\S]*?)^```$/m.exec(page)?.[1] ?? "");
+  const config = /^```yaml\n([\s\S]*?)^```$/m.exec(page)?.[1] ?? "";
+  // Prometheus only checks that the token's file exists.
+  await expectAccepted("config", config.replace("/etc/prometheus/ayder-token", import.meta.path));
 });
 
 test("the Grafana dashboard is up to date, and uses only existing metrics", async () => {

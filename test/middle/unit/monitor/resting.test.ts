@@ -47,7 +47,8 @@ test("idle topics with rules, groups and queues get no visit, and a write or a r
     node.good(broker.setRetention(rule(topic, HOUR_MS, 1000)));
     node.produce(id, "x");
     node.good(commitOne(broker, { topic, group: "g", partition: 0, offset: 0 }));
-    node.good(broker.queues.set({ topic, group: "q", settings: {}, from: "latest" }));
+    const settings = { isRetaining: true, deadLetter: "dead" } as const;
+    node.good(broker.queues.set({ topic, group: "q", settings, from: "latest" }));
     return id;
   });
   expect(second()).toEqual({ monitor: 8, retention: 8 });

@@ -46,7 +46,7 @@ async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }, 
       })),
     });
   for (const topic of ["a.t", "b.t"])
-    await ask("PUT", `/broker/groups/${topic}/q`, { mode: "queue" });
+    await ask("PUT", `/broker/groups/${topic}/q`, { mode: "queue", dead_letter: null });
   const { state } = scene.node.broker.replica;
   const told = async (wanted) =>
     (await ask("GET", "/admin/problems")).problems.find(({ code }) => code === wanted)?.message;

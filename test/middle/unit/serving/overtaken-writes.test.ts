@@ -262,7 +262,8 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "a new queue",
     http("bound", "PUT", "/broker/groups/t/r", { mode: "queue" }),
     "ok",
-    "ok",
+    // The topic may be deleted while the dead-letter topic is created.
+    "ok or topic_not_found",
     REPLACED,
   ],
   [

@@ -133,7 +133,7 @@ describe.if(hasTools("chromium"))("tasks at a follower", () => {
 
   test("markup stays text, and a copy has the whole arguments", async () => {
     const tasks = it.ayder.tasks("odd");
-    const args = `{"a":"${MARKUP}","long":"${"x".repeat(3000)}","n":12345678901234567890}`;
+    const args = `{"a":"${MARKUP}","long":"${"x".repeat(3000)}","n":0.12345678901234567890}`;
     tasks.define(MARKUP, () => Promise.reject(new Error(MARKUP)), { attempts: 1 });
     await tasks.setup();
     const headers = {

@@ -27,8 +27,10 @@ export interface QueueSettings {
   readonly coalesceHeader?: string | undefined;
   /** At most so many jobs have a lease at one time. */
   readonly leasedMax?: number | undefined;
-  /** Present once a request has turned `retain` or the dead-letter topic off. It needs `FEATURE.lossyQueues`. */
-  readonly isLossy?: true | undefined;
+  /** Present if a request has turned `retain` off. It needs `FEATURE.lossyQueues`, like the following. */
+  readonly mayLoseUnfinished?: true | undefined;
+  /** Present if a request has turned the dead-letter topic off. */
+  readonly mayLoseDead?: true | undefined;
 }
 
 /** How far a work queue has read a partition, and how many of its jobs there did not end with an acknowledgement. */

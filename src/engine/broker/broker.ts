@@ -153,7 +153,7 @@ export class Broker {
     this.wantedTopics = new WantedTopics(replica, this.#topicChanges);
     const [controls, records, rules] = [this.controls, this.records, this.#producer.rules];
     const common = { replica, groupCommits, members, rules, shares };
-    const queues = new Queues({ ...common, controls, records }, tuning);
+    const queues = new Queues({ ...common, controls, records, topics: this.#topicChanges }, tuning);
     this.queues = queues;
     this.stalls = queues.stalls;
     this.hooks = new HookReceiver(replica, rules, shares, tuning);

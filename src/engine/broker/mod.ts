@@ -24,6 +24,7 @@ export type { TransactionError, Transactor } from "./kafka/transaction-protocol.
 export type { TransactionView } from "./kafka/transaction-views.ts";
 export type { KeyChange, KeyChangesFound } from "./kv/key-changes.ts";
 export { NodeProbe } from "./probe.ts";
+export { lettersTopicOf } from "./queues/dead-letter-topic.ts";
 export type {
   Job,
   JobLens,

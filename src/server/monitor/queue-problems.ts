@@ -14,7 +14,7 @@ export function threatsInWords(queue: QueueFinding): string | undefined {
   if (threats === undefined) return undefined;
   const { unfinished, dead, letters } = threats;
   const names = `${topic} ${shellWord(name)}`;
-  const options = `${unfinished ? " --retain" : ""}${hasDeadLetterTopic ? "" : ` --dead-letter ${topic}.dead`}`;
+  const options = `${unfinished ? " --retain" : ""}${dead && !hasDeadLetterTopic ? ` --dead-letter ${topic}.dead` : ""}`;
   const steps = [
     options !== "" && `\`ayder queue create ${names}${options}\``,
     letters !== undefined &&

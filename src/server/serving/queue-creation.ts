@@ -1,8 +1,12 @@
 // Creates a work queue or changes its settings for a client, after its dead-letter topic.
 
 import { fail } from "../../base/lib/result.ts";
-import { type BrokerApi, type QueueRequest, safeSettingsOf } from "../../engine/broker/mod.ts";
-import { UNLIMITED } from "../../engine/topics/mod.ts";
+import {
+  type BrokerApi,
+  lettersTopicOf,
+  type QueueRequest,
+  safeSettingsOf,
+} from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import type { Grant } from "./grant.ts";
 import { newTopicDefaults } from "./topic-access.ts";
@@ -25,10 +29,8 @@ export async function setQueue(
   const planned = broker.queues.plan(request);
   const name = planned.ok ? planned.value.settings.deadLetter : "";
   if (name !== "" && broker.topic(name) === undefined && grant.may("write", name)) {
-    const defaults = { ...newTopicDefaults(services), mode: "sealed" } as const;
-    const created = await deadlines.bound(
-      broker.createTopic({ name, defaults, ttlMs: UNLIMITED, maxBytes: UNLIMITED }),
-    );
+    const { partitions } = newTopicDefaults(services);
+    const created = await deadlines.bound(broker.createTopic(lettersTopicOf(name, partitions)));
     if (!created.ok) {
       const { error } = created;
       const message = `Cannot create the dead_letter topic ${name}. ${error.message}`;

@@ -125,6 +125,8 @@ test.if(LAST.isBuilt)(
       for (const command of [
         "topics create jobs",
         "topics create mail",
+        "topics create plain",
+        "queue create plain q",
         "queue create jobs q",
         "queue create mail q --retain --dead-letter mail.dead",
       ])
@@ -132,11 +134,13 @@ test.if(LAST.isBuilt)(
     }
     await using node = await start();
     expect((await node.put("jobs")).json).toMatchObject({ retain: false, dead_letter: null });
+    // One choice does not answer for the other.
+    await node.put("jobs", { dead_letter: null });
     await node.client.post("/broker/retention", { topic: "*", ttl_ms: 3_600_000 });
 
-    const risks = await waitUntil("both queues show", async () => {
+    const risks = await waitUntil("all queues show", async () => {
       const found = await node.risks();
-      return found.length === 2 && found;
+      return found.length === 3 && found;
     });
     const env = { AYDER_URL: node.url, AYDER_TOKEN: "dev" };
     for (const { message } of risks)
@@ -146,7 +150,7 @@ test.if(LAST.isBuilt)(
     await waitUntil("no queue is at risk", async () => (await node.risks()).length === 0);
     expect(await node.get("/broker/groups/jobs/q")).toMatchObject({
       retain: true,
-      dead_letter: "jobs.dead",
+      dead_letter: null,
     });
   },
 );

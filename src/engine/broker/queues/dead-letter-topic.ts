@@ -10,12 +10,21 @@ import {
   isName,
   NAME_RULE,
   type Topic,
+  type TopicRequest,
   type TopicsState,
   UNLIMITED,
 } from "../../topics/mod.ts";
 
 /** Whether the client of a request has a right on a topic. */
 export type MayUse = (need: "write" | "full", topic: string) => boolean;
+
+/** The request that creates a dead-letter topic, exempt from the rule for all topics. */
+export const lettersTopicOf = (name: string, partitions = 1): TopicRequest => ({
+  name,
+  defaults: { partitions, mode: "sealed" },
+  ttlMs: UNLIMITED,
+  maxBytes: UNLIMITED,
+});
 
 /** Why a queue of `topic` cannot write its dead letters to `name`; undefined when it can. */
 export function lettersRefusal(

@@ -2,7 +2,8 @@
 // from the queue in the same log entry. If the copy cannot be written, the job stays, and the
 // queue's status says why.
 //
-// 1. `giveUp` reads the job's record, which may wait for the disk or the bucket.
+// 1. `giveUp` reads the job's record, which may wait for the disk or the bucket. It creates the
+//    dead-letter topic again if somebody has deleted it.
 // 2. `#write` checks that the job has not changed during the read, and otherwise does nothing.
 // 3. A job whose record is deleted is settled as lost. A queue without a dead-letter topic keeps
 //    the job itself (`kept-jobs.ts`).
@@ -30,6 +31,8 @@ import {
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
+import type { TopicChanges } from "../topic-changes.ts";
+import { lettersTopicOf } from "./dead-letter-topic.ts";
 import type { KeptJobs } from "./kept-jobs.ts";
 import type { LeaseGrace } from "./lease-grace.ts";
 import { letterHeaders } from "./letter-headers.ts";
@@ -60,6 +63,7 @@ interface Dependencies {
   readonly read: ReadRecords;
   readonly rules: RecordRules;
   readonly kept: KeptJobs;
+  readonly topics: Pick<TopicChanges, "create">;
 }
 
 /** Copies failed jobs to the dead-letter topic of their work queue. */
@@ -70,11 +74,15 @@ export class DeadLetters {
   readonly #read: ReadRecords;
   readonly #rules: RecordRules;
   readonly #kept: KeptJobs;
+  readonly #topics: Dependencies["topics"];
+  /** The creations of dead-letter topics that are under way, by name. */
+  readonly #creating = new Map<string, Promise<unknown>>();
   /** Jobs whose records are being read, to be copied to the dead-letter topic. */
   readonly #reading = new Set<string>();
   readonly #troubles = new Map<number, DeadLetterTrouble>();
 
-  constructor({ replica, changes, read, rules, kept, grace }: Dependencies) {
+  constructor({ replica, changes, read, rules, kept, grace, topics }: Dependencies) {
+    this.#topics = topics;
     this.#kept = kept;
     this.#rules = rules;
     this.#replica = replica;
@@ -101,13 +109,25 @@ export class DeadLetters {
       return outcome;
     };
     return readRecord(this.#read, queue.topicId, partition, offset).then(
-      (record) => end(this.#write(queue, job, record, failure)),
+      (record) => {
+        const write = (): GivenUp => end(this.#write(queue, job, record, failure));
+        return this.#createTopicOf(queue)?.then(write) ?? write();
+      },
       (error: unknown) =>
         end(
           error instanceof ColdFailure && error.isRepairing
             ? "bucket_unavailable"
             : "records_damaged",
         ),
+    );
+  }
+
+  /** Undefined if the queue's dead-letter topic is not missing. A failure shows as the queue's trouble. */
+  #createTopicOf({ id, settings: { deadLetter: name } }: Queue): Promise<unknown> | undefined {
+    const { state } = this.#replica;
+    if (name === "" || state.byName(name) || !state.queues.byId(id)) return undefined;
+    return this.#creating.getOrInsertComputed(name, () =>
+      this.#topics.create([lettersTopicOf(name)]).finally(() => this.#creating.delete(name)),
     );
   }
 

@@ -48,18 +48,18 @@ const limits = ({ ttlMs, maxBytes }: RetentionRule): boolean => isLimit(ttlMs) |
 
 /** Undefined if the queue's jobs are safe. */
 export function threatsTo({ state }: Replica, queue: Queue, topic: Topic): Threats | undefined {
-  const { isLossy, isRetaining, deadLetter } = queue.settings;
-  if (isLossy) return undefined;
-  const keepsDead = deadLetter === "" || queue.dead.size > 0;
+  const { isRetaining, deadLetter, mayLoseUnfinished, mayLoseDead } = queue.settings;
+  const exposesJobs = !isRetaining && !mayLoseUnfinished;
+  const keepsDead = (deadLetter === "" || queue.dead.size > 0) && !mayLoseDead;
   const isLimited =
-    (keepsDead || !isRetaining) &&
+    (keepsDead || exposesJobs) &&
     topic.nextOffset.some((_, partition) => limits(state.ruleOf(topic, partition)));
   const [letters, all] = [state.byName(deadLetter), state.ruleAt(undefined, undefined)];
   const inherits =
     letters?.settings.isKept === false &&
     ((letters.rule.ttlMs === 0 && isLimit(all.ttlMs)) ||
       (letters.rule.maxBytes === 0 && isLimit(all.maxBytes)));
-  const unfinished = isLimited && !isRetaining;
+  const unfinished = isLimited && exposesJobs;
   const dead = isLimited && keepsDead;
   if (!unfinished && !dead && !inherits) return undefined;
   return { unfinished, dead, letters: inherits ? deadLetter : undefined };

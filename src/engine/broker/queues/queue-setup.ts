@@ -47,6 +47,12 @@ export const safeSettingsOf = (topic: string): Partial<QueueSettings> => ({
   deadLetter: `${topic}.dead`,
 });
 
+/** What a request says about losing jobs. The monitor warns only of losses that nobody has chosen. */
+const chosenLossesOf = (asked: Partial<QueueSettings>): Partial<QueueSettings> => ({
+  ...("isRetaining" in asked && { mayLoseUnfinished: !asked.isRetaining || undefined }),
+  ...("deadLetter" in asked && { mayLoseDead: asked.deadLetter === "" || undefined }),
+});
+
 const ALL_RIGHTS: MayUse = () => true;
 
 const USUAL: QueueSettings = {
@@ -106,11 +112,9 @@ export class QueueSetup {
     const topic = state.byName(name);
     if (topic === undefined || topic.isBeingDeleted) return fail(noSuchTopic(name));
     const known = state.queues.byName(topic.id, group);
-    const isLossy =
-      (asked.deadLetter === "" || ("isRetaining" in asked && !asked.isRetaining)) &&
-      state.featureLevel >= FEATURE.lossyQueues;
+    const chosen = state.featureLevel >= FEATURE.lossyQueues && chosenLossesOf(asked);
     const before = known?.settings ?? { ...USUAL, ...defaults };
-    const settings: QueueSettings = { ...before, ...asked, ...(isLossy && { isLossy }) };
+    const settings: QueueSettings = { ...before, ...asked, ...chosen };
     if (settings.isRetaining && state.featureLevel < FEATURE.queueReturns)
       return fail(CANNOT_RETAIN);
     if (settings.isCoalescing && !settings.isOrderedByKey)

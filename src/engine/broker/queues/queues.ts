@@ -36,6 +36,7 @@ import type { GroupMembers } from "../groups/group-members.ts";
 import type { RecordReads } from "../record-reads.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
+import type { TopicChanges } from "../topic-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Cancellations } from "./cancellations.ts";
 import { DeadLetters } from "./dead-letters.ts";
@@ -123,6 +124,7 @@ interface QueueDependencies {
   readonly records: RecordReads;
   readonly rules: RecordRules;
   readonly shares: Shares;
+  readonly topics: Pick<TopicChanges, "create">;
 }
 
 /** Manages work queues on the leader: leases their jobs to workers, and settles the jobs. */
@@ -149,7 +151,7 @@ export class Queues {
   readonly #setup: QueueSetup;
 
   constructor(
-    { replica, controls, groupCommits, members, records, rules, shares }: QueueDependencies,
+    { replica, controls, groupCommits, members, records, rules, shares, topics }: QueueDependencies,
     tuning: BrokerTuning,
   ) {
     this.#replica = replica;
@@ -168,7 +170,7 @@ export class Queues {
     this.#counts = new QueueCounts({ replica, wakeups, grace, records, shares }, tuning);
     const kept = new KeptJobs({ replica, changes, read, shares }, tuning);
     this.#kept = kept;
-    const deadLetters = new DeadLetters({ replica, changes, read, rules, kept, grace });
+    const deadLetters = new DeadLetters({ replica, changes, read, rules, kept, grace, topics });
     const backlogs = new KeyBacklogs(replica, changes, read, tuning);
     const giveUp = (queue: Queue, job: TrackedJob): void => {
       deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);

@@ -100,19 +100,29 @@ describe("a work queue", () => {
     expect(jobs.offsets().sort()).toEqual([0, 1]);
   });
 
-  test("keeps a message that it cannot copy, and reports the reason", () => {
-    const jobs = new Jobs({ deadLetter: "dead", attemptsMax: 1 });
+  test("creates a deleted dead-letter topic again, or else keeps the message and reports why", () => {
+    const options = { brokerLimits: { topicsMax: 2 } };
+    const jobs = new Jobs({ deadLetter: "dead", attemptsMax: 1 }, 1, undefined, options);
+    const { node } = jobs;
+    const remove = (name: string) => node.good(node.broker.deleteTopic(node.broker.topic(name)!));
+    const expire = () => {
+      node.clock.pass(1001);
+      expect(jobs.offsets()).toEqual([]);
+      node.rest();
+    };
     jobs.put("poison");
-    jobs.node.good(jobs.node.broker.deleteTopic(jobs.node.broker.topic("dead")!));
+    remove("dead");
+    node.topic("last");
     jobs.lease();
-    jobs.node.clock.pass(1001);
-    expect(jobs.offsets()).toEqual([]);
+    expire();
     expect(jobs.status()).toMatchObject({ dead: 0, trouble: "dead_letter_topic_missing" });
-    const dead = jobs.node.topic("dead");
-    jobs.node.clock.pass(1001);
-    expect(jobs.offsets()).toEqual([]);
-    jobs.node.rest();
-    expect(jobs.node.texts(dead)).toEqual(["poison"]);
+
+    remove("last");
+    expire();
+
+    const { id } = node.broker.topic("dead")!;
+    expect(node.texts(id)).toEqual(["poison"]);
+    expect(node.broker.retention(id).ttlMs).toBe(Number.MAX_SAFE_INTEGER);
     expect(jobs.status()).toMatchObject({ dead: 1, trouble: undefined });
   });
 

@@ -45,7 +45,7 @@ async function setUp(answer: (body: string) => Response | Promise<Response>) {
 }
 
 test("push settles each job by its reply, past any proxy, and a job keeps its id after a redrive", async () => {
-  const statuses: Record<string, number> = { "\xff\0": 200, gone: 410, broken: 500, busy: 429 };
+  const statuses: Record<string, number> = { "\xff\0": 200, gone: 404, broken: 500, busy: 429 };
   await using it = await setUp((body) => {
     const headers = body === "busy" ? { "retry-after": "3600" } : {};
     return new Response(null, { status: statuses[body] ?? 0, headers });
@@ -61,11 +61,12 @@ test("push settles each job by its reply, past any proxy, and a job keeps its id
   expect([first.code, first.err]).toEqual([0, ""]);
   await it.ayder.produce("t", "busy");
   expect((await it.push(env, "--secret", NEW)).err).toContain("sending nothing for 3600 s");
-  expect(first.out).toContain('"reason":"Status 410 from 127.0.0.1:');
+  expect(first.out).toContain('"reason":"Status 404 from 127.0.0.1:');
   expect(it.got.map(({ body }) => body).sort()).toEqual([
     "broken",
     "broken",
     "busy",
+    "gone",
     "gone",
     "\xff\0",
   ]);
@@ -79,7 +80,7 @@ test("push settles each job by its reply, past any proxy, and a job keeps its id
     await it.push({ AYDER_WEBHOOK_SECRET: NEW });
   }
   expect((await it.ayder.topics.get("t")).partitions[0]?.nextOffset).toBe(8);
-  expect(it.got).toHaveLength(14);
+  expect(it.got).toHaveLength(18);
   expect(new Set(it.got.map(({ id }) => id)).size).toBe(4);
 });
 
@@ -102,14 +103,13 @@ test("wrong options cost no attempt, and a second signal gives a running deliver
   expect(out).toMatch(/"attempt":1,"reason":"No reply from [\d.:]+: Timed out after 50 ms"/);
 });
 
-test("Retry-After holds back all jobs, and a 410 without dead letters stops the worker and drops none", async () => {
+test("Retry-After holds back all jobs, and a 410 stops the worker and drops none", async () => {
   const times: number[] = [];
   await using it = await setUp(() =>
     times.push(performance.now()) === 1
       ? new Response(null, { status: 429, headers: { "retry-after": "1" } })
       : new Response(null, { status: 410 }),
   );
-  await it.ayder.queues.put("t", "w", { deadLetter: null });
   for (const value of "abc") await it.ayder.produce("t", value);
 
   const { code, err } = await it.push({}, "--secret", NEW);

@@ -18,7 +18,7 @@ import { durationOption } from "./topics.ts";
 import type { Performer } from "./worker.ts";
 
 /** Throws `FatalError` or `FileError` for wrong options, so that they cost no job an attempt. */
-export function pusher({ values }: Given<"queue">, { connection, output }: Session): Performer {
+export function pusher({ values }: Given<"queue">, { output }: Session): Performer {
   const url = needed("queue", "--to", values.to);
   const file = values["secret-file"];
   const secrets =
@@ -43,11 +43,7 @@ export function pusher({ values }: Given<"queue">, { connection, output }: Sessi
     throw new FatalError("invalid_arguments", (cause as Error).message, { cause });
   }
   /** Some replies speak of the endpoint, and so of all jobs. */
-  async function heed(
-    job: Job,
-    worker: Worker,
-    { message, reply, status }: AyderError,
-  ): Promise<void> {
+  function heed(job: Job, worker: Worker, { message, reply, status }: AyderError): void {
     const restMs = reply["retry_after_ms"];
     if (typeof restMs === "number") {
       worker.rest(restMs);
@@ -55,20 +51,17 @@ export function pusher({ values }: Given<"queue">, { connection, output }: Sessi
     }
     if (status !== 410) return;
     job.release();
-    const { settings } = await connection.ayder.queues.get(job.topic, job.group);
-    if (settings.deadLetter === null)
-      throw new FatalError(
-        "endpoint_gone",
-        `${message}: the endpoint is gone. The jobs stay in the queue, which has no dead-letter topic`,
-      );
-    job.reject(message);
+    throw new FatalError(
+      "endpoint_gone",
+      `${message}: the endpoint is gone. The jobs stay in the queue`,
+    );
   }
   return {
     run: (job, worker) =>
       deliver(job, options).then(
         () => undefined,
-        async (error: unknown) => {
-          if (error instanceof AyderError) await heed(job, worker, error);
+        (error: unknown) => {
+          if (error instanceof AyderError) heed(job, worker, error);
           throw error;
         },
       ),

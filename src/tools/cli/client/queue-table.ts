@@ -10,7 +10,7 @@ export const QUEUE_COMMAND = {
   details: [
     "work runs the command once per message, with the value on standard input. If the command succeeds, the message is done; otherwise the queue repeats it. The reason has the exit status and the last line of standard error, and the stack trace its last lines, up to 4,000 characters. A command that cannot start stops the worker, and costs no attempt. Ctrl-C or SIGTERM lets the running commands finish; a second one ends them and gives their messages back.",
     "The command gets AYDER_KEY, AYDER_PARTITION, AYDER_OFFSET and AYDER_ATTEMPT. AYDER_KEY_B64 has the key as base64; a key that is not UTF-8 or contains NUL is only there.",
-    "push posts each message to the URL in --to, signed by Standard Webhooks: 2xx is done, 410 gives the message up, and all else is repeated (ayder docs webhooks). If the queue has no dead-letter topic, 410 gives the message back and stops the command.",
+    "push posts each message to the URL in --to, signed by Standard Webhooks: 2xx is done, 410 gives the message back and stops the command, and all else is repeated (ayder docs webhooks).",
     "jobs lists the jobs in one state, with their task if they have one, dead ones with their reason and the newest first. With --job it shows the state of one: ready, leased, delayed, dead or settled, with its whole reason and stack trace. A job that has moved to a dead-letter topic is settled.",
     "retry gives the dead jobs of a queue back to it: all, those with a --key, or one --job. A queue without a dead-letter topic keeps its dead jobs while their records exist.",
     "redrive gives the jobs of a dead-letter topic back to their queues; with a group, only those that died in a queue of that name.",

@@ -45,7 +45,12 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     directory = mkdtempSync(join(tmpdir(), "hooks-"));
     writeFileSync(
       join(directory, "ayder.toml"),
-      toml({ ...HOOKS, ...SENDER_HOOKS, rocket: { ...HOOKS.github, topic: "r" } }),
+      toml({
+        ...HOOKS,
+        ...SENDER_HOOKS,
+        rocket: { ...HOOKS.github, topic: "r" },
+        "by-id": { ...HOOKS.plain, id: "$.id", id_header: "x-delivery" },
+      }),
     );
     node = await startNode({
       dataDir: join(directory, "data"),
@@ -110,6 +115,19 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
   test("each named sender is received once, with its handshake", async () => {
     await checkSenders(node.url);
     await shows("/metrics", 'ayder_hook_differing_repeats_total{hook="mailgun"} 1');
+  });
+
+  test("an hmac hook refuses an event that lacks what it is known by", async () => {
+    const send = async (body: string, more = {}) =>
+      post(node.url, "by-id", body, { ...(await SIGNERS.plain(body)), ...more });
+
+    expect(await send("unnamed")).toMatchObject({
+      status: 400,
+      message: expect.stringContaining("the header x-delivery"),
+    });
+    for (const id of ["a", "b"]) await send("unnamed", { "x-delivery": id });
+    await send('{"id":"unnamed"}');
+    expect(await stored("unnamed")).toHaveLength(3);
   });
 
   test("equal bodies under two delivery ids are two events", async () => {

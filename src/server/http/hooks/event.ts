@@ -4,6 +4,8 @@ import { createHash } from "node:crypto";
 import { type Hook, limits } from "../../../base/config/mod.ts";
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { measureJson, parsedBytes } from "../../../base/lib/json-shape.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { encodeHeaders } from "../../../base/model/record.ts";
 import type { HookEvent } from "../../../engine/broker/mod.ts";
 import { HOOK_KEY_FIXED_BYTES } from "../../../engine/topics/mod.ts";
@@ -26,12 +28,12 @@ export const eventWorkBytes = (hook: Hook, body: Uint8Array): number =>
     ? parsedBytes(measureJson(body, 0, ANY_SHAPE))
     : 0;
 
-/** The event of a request. A body that is not JSON, or lacks a path, has no key and is known by its hash. */
+/** The event of a request. A body that is not JSON, or lacks a path, has no key. Without an id, it is known by its hash. */
 export function eventOf(
   hook: Hook,
   headers: Headers,
   { body, id: signedId }: Omit<Verified, "key">,
-): HookEvent {
+): Result<HookEvent, Refusal> {
   const sender = senderOf(hook);
   const idPath = idPathOf(hook);
   const json = (idPath ?? hook.key) && jsonOf(body, sender.sendsForms);
@@ -43,6 +45,9 @@ export function eventOf(
     hook.id_header === undefined
       ? sender.delivery?.(header)
       : hook.id_header && header(hook.id_header);
+  // The body alone would drop a second event that is equal, which an `hmac` hook must choose.
+  if (hook.scheme === "hmac" && id === undefined && !deliveryId && hook.id_header !== false)
+    return fail(unidentified(hook.id, hook.id_header));
   const delivery = typeof deliveryId === "string" ? digestOf(digest, deliveryId) : undefined;
   const pairs: HeaderPair[] = [[HOOK_HEADER, hook.name]];
   const add = (name: string, text: string): number =>
@@ -56,14 +61,22 @@ export function eventOf(
   const key =
     keyText === undefined ? undefined : encodeText(keyText).subarray(0, limits.KEY_BYTES_MAX);
   const record = { key, headers: encodeHeaders(pairs), value: body };
-  return {
+  return succeed({
     topic: hook.topic,
     digest,
     delivery,
     checksum: Bun.hash.crc32(body),
     rememberMs: hook.remember,
     record,
-  };
+  });
+}
+
+function unidentified(idPath: readonly string[] | undefined, header: string | undefined): Refusal {
+  const places = [idPath && `the id ${idPath.join(".")}`, header && `the header ${header}`];
+  return refuse(
+    "invalid_parameter",
+    `The event lacks ${places.filter(Boolean).join(" and ")}, by which this hook knows repeats`,
+  );
 }
 
 const digestOf = (lead: string | Uint8Array, rest: string | Uint8Array): Uint8Array =>

@@ -133,7 +133,7 @@ async function receive(
   const bytes = verified.body.buffer.byteLength + limits.HOOK_REQUEST_BYTES;
   if (!account.reserve(bytes)) return fail(account.overloaded());
   try {
-    const read = () => succeed(eventOf(hook, request.headers, verified));
+    const read = () => eventOf(hook, request.headers, verified);
     const isSmall = verified.body.length <= LARGE_BYTES && workBytes <= SLIGHT_BYTES;
     const event = isSmall ? read() : await memoryGate.run(DOC.id, account.scope, workBytes, read);
     if (!event.ok) return event;

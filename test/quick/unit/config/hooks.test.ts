@@ -99,7 +99,7 @@ test("one right signature among several is enough, also under the names of Svix"
 test("paths give the key and the id, and a body without the id is known by its hash", () => {
   const hook = hookOf({ ...HOOKS.plain, id: "event.id", key: "$.items[1].sku" });
   const read = (body: string) =>
-    eventOf(hook, new Headers(), { body: encodeText(body), id: undefined });
+    eventOf(hook, new Headers(), { body: encodeText(body), id: undefined }).value;
   const bodies = [
     '{"event":{"id":1}}',
     '{"event":{"id":1},"n":2}',
@@ -119,7 +119,7 @@ test("GitHub's form has its key, and id_header = false ignores the delivery id",
   const hook = hookOf({ ...HOOKS.github, key: "a", id_header: false });
   const body = encodeText("payload=%7B%22a%22:%22b+c%22%7D");
 
-  expect(eventOf(hook, new Headers(), { body, id: undefined })).toMatchObject({
+  expect(eventOf(hook, new Headers(), { body, id: undefined }).value).toMatchObject({
     delivery: undefined,
     record: { key: encodeText("b c"), value: body },
   });

@@ -12,7 +12,7 @@ test.each([
 ])("the key of %s is found in its form, which is stored as it came", (scheme, text) => {
   const body = Buffer.from(text);
 
-  const { record } = eventOf({ name: "h", scheme, key: ["From"] }, new Headers(), { body });
+  const { record } = eventOf({ name: "h", scheme, key: ["From"] }, new Headers(), { body }).value;
 
   expect([`${Buffer.from(record.key)}`, record.value]).toEqual(["+1 ü", body]);
 });

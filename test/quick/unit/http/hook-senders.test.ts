@@ -25,7 +25,11 @@ async function receive(scheme: string, body: string, headers = {}, query = "", s
   });
   const verified = await verifier.verify(config.hooks[0]!, request);
   if (!verified.ok) return { fault: verified.error.fault };
-  const { delivery, digest, record } = eventOf(config.hooks[0]!, request.headers, verified.value);
+  const { delivery, digest, record } = eventOf(
+    config.hooks[0]!,
+    request.headers,
+    verified.value,
+  ).value;
   return { id: (delivery ?? digest).toHex(), key: record.key && `${Buffer.from(record.key)}` };
 }
 

@@ -176,5 +176,7 @@ export function headerOf(sample: readonly Cells[]): Cells | undefined {
     throw doubt(lower, "has text above a column of numbers");
   if (wider !== undefined && wider.line > header.line + 1 && !wider.cells.some(isValue))
     throw doubt(wider, "is the first as wide as the table");
+  // Only a column of numbers below it shows that this row has names, and the short rows above it do not.
+  if (first > 0 && at !== first) throw doubt(sample[0] as Cells, "is a title or a short header");
   return header;
 }

@@ -207,12 +207,12 @@ function keyOf({ cells, line }: Cells, at: number, nulls: Nulls): string | undef
 }
 
 /**
- * What the separator says about decimal signs. Between commas, a comma more likely makes a list, and semicolons are the
- * separators of countries with decimal commas. A column with such commas casts doubt on the others, and proves nothing.
+ * What the separator says about decimal signs. Semicolons are the separators of countries with decimal commas. Elsewhere
+ * a comma may as well make a list. A column with such commas casts doubt on the others, and proves nothing.
  */
 function decimalSigns({ separator }: Dialect, hasCommas: boolean): Parameters<Column["settle"]>[0] {
-  if (separator === ",") return { usual: ["point"], possible: ["point"] };
-  return { usual: separator === ";" || hasCommas ? [] : ["point"], possible: ["point", "comma"] };
+  if (separator === ";") return { usual: [], possible: ["point", "comma"] };
+  return { usual: separator !== "," && hasCommas ? [] : ["point"], possible: ["point"] };
 }
 
 function indexOf(names: readonly string[], option: string, name: string): number {
@@ -321,7 +321,7 @@ async function* dataOf(
     const widths = cell.split("\n").map((part) => part.split(dialect.separator).length);
     const [first = 0] = widths;
     const fits = takesShortRows || (first >= named - at && first <= labels.length - at);
-    return labels.length > 1 && fits && widths.at(-1) === at + 1;
+    return fits && widths.at(-1) === at + 1;
   };
   const isData = ({ cells, line }: Cells): boolean => {
     // Files that were joined repeat their header, and its byte order mark.

@@ -168,6 +168,9 @@ test.each<[string, string, string[], unknown[]]>([
 test.each<[string, string[], unknown[]]>([
   ['a\tb\tc\n1\t"Big\t5\n2\tPipe 3"\t7\n', ["--no-quotes"], ['"Big', 'Pipe 3"']],
   ['a,b\n1,"Dear Al\nyes, gladly"\n', ["--quotes"], ["Dear Al\nyes, gladly"]],
+  ["name,\nann,Paris\nbob,Rome\n", ["--header-line", "2"], ["Rome"]],
+  ["user\tgroups\nann\t1,2\nbob\t3,10\n", ["--text", "groups"], ["1,2", "3,10"]],
+  ['title\n"Big\nAbba\nThe 12"\n', ["--quotes"], [undefined]],
   ["a,b;c\nx,y;z\n", ["--separator", ","], ["y;z"]],
   ["firm,sum\nAcme,1\nTotal,1\n", ["--keep-total"], [1, 1]],
   ["Ann,Lyon\nBob,Rome\nCy,Lyon\n", ["--columns", "a,b"], ["Lyon", "Rome", "Lyon"]],

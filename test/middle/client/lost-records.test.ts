@@ -16,7 +16,7 @@ const ayder = new Ayder({ nodes: [node.url], silenceMs: 30_000 });
 const LOST = { code: "offset_out_of_range", status: 410 };
 
 /** Creates a topic in which the group `g` has committed offset 0, retention has deleted the offsets up to 2, and 3 is left. */
-async function overtaken(topic: string): Promise<void> {
+async function overtaken(topic: string, isEmpty = false): Promise<void> {
   const post = (path: string, body: object) => ayder.cluster.json({ path, body });
   await ayder.topics.create(topic, { partitions: 1 });
   for (const value of [0, 1, 2]) await ayder.produce(topic, value);
@@ -27,7 +27,7 @@ async function overtaken(topic: string): Promise<void> {
     async () => (await ayder.topics.get(topic)).partitions[0]?.startOffset === 3,
   );
   await post("/broker/retention", { topic, ttl_ms: 0 });
-  await ayder.produce(topic, 3);
+  if (!isEmpty) await ayder.produce(topic, 3);
 }
 
 test("a consumer stops with the error, or goes on with skipDeleted", async () => {
@@ -72,4 +72,15 @@ test.each([
   expect((await ayder.groups.get(verb, "g")).partitions[0]?.committedOffset).toBe(0);
   const skipping = await runCommand([...words, "--skip-deleted"]);
   expect([skipping.code, JSON.parse(skipping.out)]).toMatchObject([0, result]);
+});
+
+test("an export that skips a loss moves its group, also if no record is left", async () => {
+  await overtaken("emptied", true);
+  const words = ["export", node.url, "--topic", "emptied", "--group", "g", "--to", testDirectory()];
+
+  const codes = [];
+  for (const more of [[], ["--skip-deleted"], []])
+    codes.push((await runCommand([...words, ...more])).code === 0);
+
+  expect(codes).toEqual([false, true, true]);
 });

@@ -211,11 +211,21 @@ class Export {
     const end = Math.max(from, records > 0 ? Math.min(startOffset, nextOffset) : startOffset);
     const passedOver = end - from - (file.recordsBelow(end) - file.recordsBelow(from));
     this.#reported.set(partition, end);
-    if (records === 0) return { records, passedOver };
+    if (records === 0) {
+      // The group moves past its loss, which would otherwise stop the next export.
+      if (position > 0 && passedOver > 0) await this.#commit(partition, end);
+      return { records, passedOver };
+    }
     const folder = folderOf(partition);
     if (this.#positions.get(partition) !== position)
       await this.#check(folder, position, startOffset);
     await this.#destination.write(folder, nameOf(position), file.encode(this.#version ?? 2));
+    await this.#commit(partition, nextOffset);
+    this.#positions.set(partition, nextOffset);
+    return { records, passedOver };
+  }
+
+  async #commit(partition: number, nextOffset: number): Promise<void> {
     // A commit names the topic, and would make the group skip the records of a new one.
     await this.#lookUp();
     await this.#connection.asking(`commit the group ${this.#group}`)("/broker/commit", {
@@ -223,8 +233,6 @@ class Export {
       group: this.#group,
       offsets: { [partition]: nextOffset - 1 },
     });
-    this.#positions.set(partition, nextOffset);
-    return { records, passedOver };
   }
 
   /** Refuses to write among files that are ahead of the group, or of another topic: their records would be there twice, or be replaced. */

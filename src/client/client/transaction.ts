@@ -218,7 +218,9 @@ export class Transaction {
   }
 
   /** Deletes a key. It replaces an earlier change of that key in this transaction. */
-  delete(key: string): this {
+  delete(key: string, options?: Record<string, never>): this {
+    for (const name in options)
+      throw new TypeError(`txn.delete has no option ${name}. A condition needs txn.expect`);
     const change = { op: "delete", key } as const;
     this.#keys.set(key, change);
     return this;

@@ -130,6 +130,7 @@ const NO_TASKS: TaskCounts = { waiting: 0, running: 0, scheduled: 0, dead: 0, is
 const unlessOutOfReach = unless("forbidden", "topic_not_found");
 
 const checkTasks = optionCheck<TasksOptions>("tasks", { inline: 1 });
+const checkTimer = optionCheck<Prioritized>("A timer of a task", { priority: 1, attempts: 1 });
 const checkSend = optionCheck<SendOptions & Within>("send", {
   ...WRITE_OPTIONS,
   id: 1,
@@ -204,11 +205,11 @@ export class Tasks {
     if (this.#definitions.has(name)) throw new TypeError(`The task ${name} is defined already`);
     this.#definitions.set(name, definitionOf(handler, options));
     const { ayder, set } = this.#shared;
-    const sending = (
-      id: TaskId,
-      args?: object,
-      { priority = "normal", attempts }: Prioritized = {},
-    ): Sending => ({ name, id: idOf<never>(id ?? ""), args, priority, attempts });
+    const sending = (id: TaskId, args?: object, more: Prioritized = {}): Sending => {
+      checkTimer(more);
+      const { priority = "normal", attempts } = more;
+      return { name, id: idOf<never>(id ?? ""), args, priority, attempts };
+    };
     const task = {
       name,
       send: (args?: object, more?: SendOptions) => this.send(name, args, more),
@@ -220,13 +221,15 @@ export class Tasks {
           this.#schedule("debounce", send, { ...record, at: Date.now() + delayMs }),
         );
       },
-      throttle: (id: TaskId, ms: number, args?: object, more?: Prioritized) =>
+      throttle: async (id: TaskId, ms: number, args?: object, more?: Prioritized) =>
         this.#throttle(sending(id, args, more), ms),
       schedule: async (id: TaskId, when: Recurrence, args?: object, more?: Prioritized) => {
         const send = sending(id, args, more);
         await this.#schedule("schedule", send, { ...when, ...this.#recordOf(send) });
       },
-      unschedule: async (id: TaskId, { priority }: Prioritized = {}) => {
+      unschedule: async (id: TaskId, options: Prioritized = {}) => {
+        checkTimer(options);
+        const { priority } = options;
         const timers = this.#inline ? [] : Object.values(timersOf(name, `${id}`));
         const ending = (priority === undefined ? PRIORITIES : [priority]).flatMap((one) =>
           timers.map((timer) => {

@@ -49,6 +49,7 @@ test("every call refuses an option that it does not have, and sends nothing", as
   const ayder = new Ayder({ fetch: async (url) => Response.json(sent.push(url)) });
   const { groups, keys, queues, schedules, topics } = ayder;
   const odd = { colour: "red" } as never;
+  const task = ayder.tasks("set").define("name", () => undefined);
   const calls: readonly (() => unknown)[] = [
     () => new Ayder(odd),
     () => ayder.produce("t", 1, odd),
@@ -60,6 +61,11 @@ test("every call refuses an option that it does not have, and sends nothing", as
     () => ayder.transact((txn) => txn.produce("t", 1, odd)),
     () => ayder.transact((txn) => txn.put("n/k", 1, odd)),
     () => ayder.transact((txn) => txn.schedule("t", "s", odd)),
+    () => ayder.transact((txn) => txn.delete("n/k", odd)),
+    () => task.debounce("id", 1, {}, odd),
+    () => task.throttle("id", 1, {}, odd),
+    () => task.schedule("id", { everyMs: 1000 }, {}, odd),
+    () => task.unschedule("id", odd),
     () => topics.create("t", odd),
     () => topics.delete("t", odd),
     () => groups.get("t", "g", odd),

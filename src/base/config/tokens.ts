@@ -62,6 +62,9 @@ interface Written {
   readonly numbers: readonly string[];
 }
 
+/** Names and patterns of topics, also invalid ones such as `*.eu`. */
+const LIKE_TOPICS = /^["']?[\w.*+-]+["']?$/;
+
 /**
  * Parses `RF_BEARER_TOKENS`.
  * @returns the tokens, or a description of the problem that never contains a token.
@@ -75,13 +78,14 @@ export function parseTokens(text: string): Result<readonly Token[], string> {
     if (!token.ok) return fail(`${place} ${token.error}`);
     if (tokens.some(({ secret }) => secret === token.value.secret))
       return fail(`${place} is a duplicate`);
-    const { secret, scope, rate } = token.value;
+    const { secret, rate } = token.value;
     const hasScope = written.words.length > (rate === undefined ? 1 : 2);
-    if (isInTopics && !hasScope && parseScope(`read=${secret.replace(EDGE_QUOTES, "")}`))
+    if (isInTopics && !hasScope && LIKE_TOPICS.test(secret))
       return fail(
         `${place} follows the topics of a scope, and would have full access: join topics with +, as in token@read=orders+payments, or add @admin if it is a token`,
       );
-    isInTopics = rate === undefined && (hasScope ? scope !== undefined : isInTopics);
+    const hasTopics = written.words.slice(1).some((word) => word.includes("="));
+    isInTopics = rate === undefined && (hasScope ? hasTopics : isInTopics);
     tokens.push(token.value);
   }
   return succeed(tokens);

@@ -132,6 +132,8 @@ test.each([
   ["a,b@write=x.*:c", "3"],
   ['a@read=orders,"payments"', "2"],
   ["a@read=orders,c2VjcmV0/w==,payments", "3"],
+  ["a@read=orders,*.eu", "2"],
+  ["a@read=*,payments", "2"],
   ["a@read=orders,b@admin,c", undefined],
   ["a@read,b", undefined],
   ["a@read=orders+payments", undefined],

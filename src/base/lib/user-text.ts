@@ -33,6 +33,8 @@ export function startOf(bytes: Uint8Array): TextStart {
 
 /** The standard name of an encoding; undefined if no decoder knows the label. */
 export function encodingNamed(label: string): string | undefined {
+  // Decoders take ASCII for Windows-1252, which would garble the UTF-8 that often has this label.
+  if (/^(us-)?ascii$/i.test(label)) return "utf-8";
   try {
     return new TextDecoder(label as "utf-8").encoding;
   } catch {

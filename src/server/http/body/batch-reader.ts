@@ -5,7 +5,6 @@ import { limits } from "../../../base/config/mod.ts";
 import { decodeLatin1, decodeText, sameBytes } from "../../../base/lib/bytes.ts";
 import { relieveMemory } from "../../../base/lib/collector.ts";
 import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";
-import { nearOf } from "../../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { otherUnitRule } from "../../../base/lib/time-number.ts";
 import { timeInText } from "../../../base/lib/time-text.ts";
@@ -30,6 +29,7 @@ import {
 } from "../record-headers.ts";
 import { bodyAsUtf8 } from "../schemas/body-text.ts";
 import { EVENT_TIME_RULE } from "../schemas/times.ts";
+import { unknownRule } from "../schemas/unknown-members.ts";
 
 /** The records of a batch. */
 export interface BatchRead {
@@ -99,8 +99,8 @@ class BatchReader {
   #refusal: Refusal | undefined;
   /** One bit for each of `MEMBERS` that the current record has. */
   #seen = 0;
-  /** The last unknown name with its refusal: all records of a batch tend to have it, and finding the nearest name is slow. */
-  #unknown: { readonly name: string; readonly refusal: Refusal } | undefined;
+  /** The refusal of a name that no record has. That is a mistake of the program, so it refuses the whole batch. */
+  #unknown: Refusal | undefined;
 
   constructor(bytes: Uint8Array) {
     this.#json = new JsonScanner(bytes);
@@ -129,6 +129,7 @@ class BatchReader {
           yield;
         }
         records.push(this.#record());
+        if (this.#unknown !== undefined) return fail(this.#unknown);
       }
     }
     json.end();
@@ -199,7 +200,7 @@ class BatchReader {
     return list && isShortList(list) ? list : this.#refuse("header_list", text, LIST_RULE);
   }
 
-  /** Reads the name of a member. An unknown name refuses the record: ignoring it could lose a key or a delay. */
+  /** Reads the name of a member. Ignoring an unknown one could lose a key or a delay. */
   #member(): Member | undefined {
     const json = this.#json;
     const start = json.length;
@@ -211,15 +212,12 @@ class BatchReader {
       this.#seen |= 1 << i;
       return MEMBERS[i];
     }
-    if (this.#refusal !== undefined) return undefined;
-    const name = cutText(this.#shortText(start));
-    if (this.#unknown?.name !== name) {
-      const near = this.#unknown === undefined ? nearOf(name, [...MEMBERS]) : undefined;
-      const hint = near === undefined ? "" : `; the nearest is ${near}`;
-      const refusal = refuse("invalid_parameter", `Parameter ${name} is not known${hint}`);
-      this.#unknown = { name, refusal };
+    if (this.#unknown === undefined) {
+      const name = cutText(this.#shortText(start));
+      const message = `Parameter ${name} of a record ${unknownRule(name, MEMBERS)}`;
+      this.#unknown = refuse("invalid_parameter", message, { parameter: name });
     }
-    this.#refusal = this.#unknown.refusal;
+    this.#refusal = this.#unknown;
     return undefined;
   }
 

@@ -94,6 +94,16 @@ describe.each(["0", "2"])("with %s HTTP threads", (RF_HTTP_THREADS) => {
     expect(await state()).toEqual(before);
   });
 
+  test("an unknown field of one record refuses its whole batch", async () => {
+    const before = await state();
+    const records = [{ value: "a" }, { value: "b", delay: 5 }];
+
+    const { message } = await refusal("POST", "/broker/topics/orders/produce-batch", { records });
+
+    expect(message).toContain("the nearest is delay_ms");
+    expect(await state()).toEqual(before);
+  });
+
   test("a batch refuses a record that is due at a time in seconds", async () => {
     const records = [{ value: "a", not_before_ms: SECONDS }];
 

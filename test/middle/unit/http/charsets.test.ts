@@ -37,3 +37,17 @@ test.each([
   expect((await send('application/json; charset="ISO-8859-1"')).status).toBe(200);
   expect((await client.get(shownAt || path)).text).toContain('"Zoë"');
 });
+
+test("UTF-8 that is labelled as ASCII stays as it is", async () => {
+  await using server = await startHttpNode();
+  const client = await ContractClient.connect(server.url);
+  const headers = { "content-type": "application/json; charset=US-ASCII" };
+
+  await client.post(
+    "/broker/topics/t/produce-batch",
+    { records: [{ value: "Łódź" }] },
+    { headers },
+  );
+
+  expect((await client.get("/broker/consume/t/g")).json.messages[0].value).toBe("Łódź");
+});

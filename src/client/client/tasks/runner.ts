@@ -203,6 +203,8 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (!definition && ![UNKNOWN, NO_TASK].some((start) => reason.startsWith(start)))
       this.#postpone(letter);
     if (!definition?.onDead) return;
+    const rounding = roundingIn(task.json);
+    if (rounding !== undefined) return letter.reject(rounding);
     const [{ elsewhere, hooks }, { name, id, args }] = [this.#deps, task];
     const act = () =>
       definition.onDead?.(args, { reason: trace, attempts: Number(attempts), id }, txn);

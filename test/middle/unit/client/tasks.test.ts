@@ -388,7 +388,9 @@ test("a handler never gets other numbers than those that were sent", async () =>
   await using world = await started();
   const { ayder, tasks } = world;
   const seen: object[] = [];
-  const task = tasks.define("t", (args: object) => void seen.push(args));
+  const task = tasks.define("t", (args: object) => void seen.push(args), {
+    onDead: (args) => void seen.push(args),
+  });
   const exact = { a: null, b: '\\"12345678901234567891', c: 0.1 + 0.2, d: 2 ** 53, e: 2 ** 64 };
 
   await task.send(exact);

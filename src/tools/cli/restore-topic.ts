@@ -200,15 +200,20 @@ class Target {
    * @param needsHash Whether later records of a key must find the partition of the restored ones.
    */
   async open(shape: { readonly partitioner: string }, needsHash: () => boolean): Promise<void> {
-    await this.#ask("/broker/topics", { name: this.#topic, ...shape });
-    const shown = await this.#ask(`/broker/topics/${this.#topic}`);
-    const { partitioner = UNNAMED_PARTITIONER } = shown;
+    const create = (more = {}) =>
+      this.#ask("/broker/topics", { name: this.#topic, ...shape, ...more });
+    const show = () => this.#ask(`/broker/topics/${this.#topic}`);
+    // A topic that exists must get no partitions before it has passed the check.
+    await create({ partitions: 1 });
+    const { partitioner = UNNAMED_PARTITIONER } = await show();
     if (partitioner !== shape.partitioner && needsHash())
       throw unavailable(
         this.#url,
         this.#act,
         `it has the partitioner ${partitioner}, and the backup has ${shape.partitioner}, so a key would be in two partitions. Delete the topic, or restore it under another name with --as`,
       );
+    await create();
+    const shown = await show();
     this.#topicId = Number(shown["topic_id"]);
     const details = shown["partition_details"] as readonly { readonly next_offset: number }[];
     this.#partitions = details.map(({ next_offset: next }) => new TargetPartition(next));

@@ -67,7 +67,7 @@ test.skipIf(!previous?.isBuilt)(
 test("a restore and a reload store nothing in a topic whose partitioner would split the keys", async () => {
   const { backup, lines } = await sourceOf(program, "xxhash32");
   await using node = await startNode({ dataDir: join(testDirectory(), "data") });
-  await post(node.url, "/broker/topics", { name: "t", partitions: PARTITIONS });
+  await post(node.url, "/broker/topics", { name: "t", partitions: 2 });
 
   for (const words of [
     ["restore", backup, node.url, "--topic", "t"],
@@ -78,4 +78,6 @@ test("a restore and a reload store nothing in a topic whose partitioner would sp
       err: expect.stringContaining("has the partitioner murmur2"),
     });
   expect((await runCommand(["consume", "t", "--url", node.url])).out).toBe("");
+  const { out } = await runCommand(["topics", "--url", node.url]);
+  expect(JSON.parse(out).partitions).toBe(2);
 }, 60_000);

@@ -145,8 +145,8 @@ function isData(cell: string, column: number, header: Cells, sample: readonly Ce
 }
 
 /**
- * The row with the names of the columns: the first one that is no title. Throws `BadInput` if that row looks
- * like data, or a lower one like names.
+ * The row with the names of the columns, which is the first. Throws `BadInput` if it looks like a title or like
+ * data, or a lower row like names.
  */
 export function headerOf(sample: readonly Cells[]): Cells | undefined {
   const width = usualOf(sample.map(widthOf)).value;
@@ -176,7 +176,6 @@ export function headerOf(sample: readonly Cells[]): Cells | undefined {
     throw doubt(lower, "has text above a column of numbers");
   if (wider !== undefined && wider.line > header.line + 1 && !wider.cells.some(isValue))
     throw doubt(wider, "is the first as wide as the table");
-  // Only a column of numbers below it shows that this row has names, and the short rows above it do not.
-  if (first > 0 && at !== first) throw doubt(sample[0] as Cells, "is a title or a short header");
+  if (first > 0) throw doubt(sample[0] as Cells, "is a title or a short header");
   return header;
 }

@@ -258,11 +258,6 @@ async function layoutOf(
       isPadded: false,
     };
   const firstLine = headerLine ?? headerOf(sample)?.line ?? 1;
-  const [title] = sample;
-  if (headerLine === undefined && title !== undefined && title.line < firstLine)
-    note(
-      `The names of the columns are in line ${firstLine}, and the title ${shown(title.cells[0] ?? "")} is left out; --header-line names another line`,
-    );
   let header: readonly string[] = [];
   for await (const [row] of cellsOf(source.read(), dialect, firstLine)) {
     if (row === undefined) continue;

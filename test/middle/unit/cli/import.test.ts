@@ -44,7 +44,7 @@ test.each<[string, string | Uint8Array, string]>([
   ["spaces", 'name, price\nZoë, "1.5"\nAl, 20', "--no-trim"],
   ["sep=", "sep=:\nname:price\nZoë:1.5\nAl:20", ""],
   ["decimal commas", "name;price\nZoë;1,5\nAl;20", "decimal commas"],
-  ["titles and empty cells", "Prices,,\n,,\nname,price,\nZoë,1.5,\n\n,,\nAl,20,\n", "line 3"],
+  ["empty cells", ",,\nname,price,\nZoë,1.5,\n\n,,\nAl,20,\n", ""],
   ["joined files", "name,price\nZoë,1.5\n\ufeffname,price\nAl,20\n", "Line 3 repeats"],
   ["an array", '[\n {"name": "Zoë",\n "price": 1.5},\n {"name":"Al","price":20}]', ""],
 ])("a file is read as the clean one: %s", async (_, content, note) => {
@@ -168,6 +168,7 @@ test.each<[string, string, string[], unknown[]]>([
 test.each<[string, string[], unknown[]]>([
   ['a\tb\tc\n1\t"Big\t5\n2\tPipe 3"\t7\n', ["--no-quotes"], ['"Big', 'Pipe 3"']],
   ['a,b\n1,"Dear Al\nyes, gladly"\n', ["--quotes"], ["Dear Al\nyes, gladly"]],
+  ["Prices,,\n,,\nname,price,\nZoë,1.5,\n", ["--header-line", "3"], [1.5]],
   ["name,\nann,Paris\nbob,Rome\n", ["--header-line", "2"], ["Rome"]],
   ["user\tgroups\nann\t1,2\nbob\t3,10\n", ["--text", "groups"], ["1,2", "3,10"]],
   ['title\n"Big\nAbba\nThe 12"\n', ["--quotes"], [undefined]],

@@ -126,7 +126,7 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
       message: expect.stringContaining("the header x-delivery"),
     });
     for (const id of ["a", "b"]) await send("unnamed", { "x-delivery": id });
-    await send('{"id":"unnamed"}');
+    await send('\ufeff{"id":"unnamed"}');
     expect(await stored("unnamed")).toHaveLength(3);
   });
 

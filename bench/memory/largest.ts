@@ -117,10 +117,13 @@ function writes(): Record<string, Largest[]> {
       `${topic}/schedules/a0`,
       json({ every_ms: 1e9, value: noise(MB / 10) }).padEnd(1 << 20),
     ),
-    commit: to(
-      "/broker/commit",
-      json({ topic: "big", group: "g", partition: 0, offset: 1, value: noise(15 * MB) }),
-    ),
+    // The body is parsed whole before its unknown field is refused.
+    commit: [
+      {
+        body: json({ topic: "big", group: "g", partition: 0, offset: 1, value: noise(15 * MB) }),
+        status: 400,
+      },
+    ],
     // The body is parsed whole before its leases turn out to be invalid.
     settle: [
       {

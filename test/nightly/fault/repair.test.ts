@@ -170,6 +170,7 @@ test.skipIf(!hasMinio())(
     expect(steps).toEqual([
       expect.stringContaining(`ayder reload ${file}`),
       expect.stringContaining("ayder claim --force"),
+      expect.stringContaining("check the retention"),
     ]);
 
     await using node = await place.start("data", env);

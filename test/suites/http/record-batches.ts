@@ -49,7 +49,6 @@ export function recordBatchTests(client: () => ContractClient): void {
         [{ key: "k" }, "missing_fields"],
         [{ value: "x", value_b64: "" }, "invalid_parameter"],
         [{ value_b64: "!" }, "invalid_parameter"],
-        [{ value: "x", delay: 5 }, "invalid_parameter"],
         [{ value: "x", delay_ms: "5" }, "invalid_parameter"],
         [{ value: "x", headers: { a: 1 } }, "invalid_parameter"],
         [{ value: "x", headers: { a: "x".repeat(100_000) } }, "invalid_parameter"],

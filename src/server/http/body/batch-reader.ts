@@ -99,8 +99,8 @@ class BatchReader {
   #refusal: Refusal | undefined;
   /** One bit for each of `MEMBERS` that the current record has. */
   #seen = 0;
-  /** The refusal of a name that no record has. That is a mistake of the program, so it refuses the whole batch. */
-  #unknown: Refusal | undefined;
+  /** An unknown name, or a time in another unit. Those are mistakes of the program, so they refuse the whole batch. */
+  #mistake: Refusal | undefined;
 
   constructor(bytes: Uint8Array) {
     this.#json = new JsonScanner(bytes);
@@ -129,7 +129,7 @@ class BatchReader {
           yield;
         }
         records.push(this.#record());
-        if (this.#unknown !== undefined) return fail(this.#unknown);
+        if (this.#mistake !== undefined) return fail(this.#mistake);
       }
     }
     json.end();
@@ -212,12 +212,12 @@ class BatchReader {
       this.#seen |= 1 << i;
       return MEMBERS[i];
     }
-    if (this.#unknown === undefined) {
+    if (this.#mistake === undefined) {
       const name = cutText(this.#shortText(start));
       const message = `Parameter ${name} of a record ${unknownRule(name, MEMBERS)}`;
-      this.#unknown = refuse("invalid_parameter", message, { parameter: name });
+      this.#mistake = refuse("invalid_parameter", message, { parameter: name });
     }
-    this.#refusal = this.#unknown;
+    this.#refusal = this.#mistake;
     return undefined;
   }
 
@@ -267,7 +267,7 @@ class BatchReader {
     const isText = this.#json.peek() === QUOTE;
     const ms = this.#time(name);
     const rule = isText ? undefined : otherUnitRule(ms);
-    if (rule !== undefined) this.#refusal ??= invalidParameter(name, ms, rule);
+    if (rule !== undefined) this.#mistake ??= invalidParameter(name, ms, rule);
     return ms;
   }
 

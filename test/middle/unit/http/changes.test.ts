@@ -94,24 +94,17 @@ describe.each(["0", "2"])("with %s HTTP threads", (RF_HTTP_THREADS) => {
     expect(await state()).toEqual(before);
   });
 
-  test("an unknown field of one record refuses its whole batch", async () => {
+  test.each([
+    [{ delay: 5 }, "the nearest is delay_ms"],
+    [{ not_before_ms: SECONDS }, "looks like seconds"],
+  ])("%j in one record refuses its whole batch", async (field, cause) => {
     const before = await state();
-    const records = [{ value: "a" }, { value: "b", delay: 5 }];
+    const records = [{ value: "a" }, { value: "b", ...field }];
 
     const { message } = await refusal("POST", "/broker/topics/orders/produce-batch", { records });
 
-    expect(message).toContain("the nearest is delay_ms");
+    expect(message).toContain(cause);
     expect(await state()).toEqual(before);
-  });
-
-  test("a batch refuses a record that is due at a time in seconds", async () => {
-    const records = [{ value: "a", not_before_ms: SECONDS }];
-
-    const { json } = await client.post("/broker/topics/orders/produce-batch", { records });
-
-    expect(json.results).toEqual([
-      { error: "invalid_parameter", message: expect.stringContaining("looks like seconds") },
-    ]);
   });
 
   test.each([

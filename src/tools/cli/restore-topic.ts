@@ -22,7 +22,7 @@ import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
 import { type Fields, percentEncoded } from "./client/plan.ts";
 import { type Ask, Connection } from "./connection.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
-import { readAuthorities, unavailable } from "./node-client.ts";
+import { NodeUnavailable, readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
 import type { Output } from "./terminal.ts";
 import { tokenOf } from "./token.ts";
@@ -67,7 +67,7 @@ export async function restoreTopic(
     storedTopic(file, shelf, name)
       .records()
       .some(({ key }) => key !== undefined);
-  await target.open(shape, () => partitions > 1 && hasKeys());
+  await target.open(shape, hasKeys);
   if (target.found > 0) await target.verify(storedTopic(file, shelf, name).records());
   let shownMs = 0;
   for (const record of topic.records()) {
@@ -167,6 +167,34 @@ interface NextRecord extends StoredRecord {
   readonly nextOffset: number;
 }
 
+/** What decides in which partition a key lies. */
+interface Shape {
+  readonly partitions: number;
+  readonly partitioner: string;
+}
+
+const endsOf = (topic: Record<string, unknown>): readonly number[] =>
+  (topic["partition_details"] as { next_offset: number }[]).map((one) => one.next_offset);
+
+/** Why a topic that exists cannot take a backup. This is asked before it gets more partitions, which cannot be undone. */
+function obstacleIn(
+  topic: Record<string, unknown>,
+  { partitions, partitioner }: Shape,
+  hasKeys: () => boolean,
+): string | undefined {
+  const [ends, hash = UNNAMED_PARTITIONER] = [endsOf(topic), topic["partitioner"]];
+  // An interrupted restore has left all its partitions.
+  if (ends.length < partitions && ends.some((end) => end > 0))
+    return "it has records that are not from this backup";
+  const other =
+    ends.length > partitions
+      ? `${ends.length} partitions, and the backup has ${partitions}`
+      : hash !== partitioner && partitions > 1
+        ? `the partitioner ${hash}, and the backup has ${partitioner}`
+        : undefined;
+  return other && hasKeys() ? `it has ${other}, so a key would be in two partitions` : undefined;
+}
+
 /** The topic of a running cluster into which the backup is restored. */
 class Target {
   stored = 0;
@@ -197,26 +225,25 @@ class Target {
 
   /**
    * Creates the target topic of the restore if it does not exist, and reads how many records each partition has.
-   * @param needsHash Whether later records of a key must find the partition of the restored ones.
+   * @param hasKeys Whether later records of a key must find the partition of the restored ones.
    */
-  async open(shape: { readonly partitioner: string }, needsHash: () => boolean): Promise<void> {
-    const create = (more = {}) =>
-      this.#ask("/broker/topics", { name: this.#topic, ...shape, ...more });
-    const show = () => this.#ask(`/broker/topics/${this.#topic}`);
-    // A topic that exists must get no partitions before it has passed the check.
-    await create({ partitions: 1 });
-    const { partitioner = UNNAMED_PARTITIONER } = await show();
-    if (partitioner !== shape.partitioner && needsHash())
+  async open(shape: Shape, hasKeys: () => boolean): Promise<void> {
+    const show = () => this.#ask(`/broker/topics/${this.#topic}?consistency=linearizable`);
+    const found = await show().catch((error: unknown) => {
+      if (error instanceof NodeUnavailable && error.refusal["error"] === "topic_not_found") return;
+      throw error;
+    });
+    const obstacle = found && obstacleIn(found, shape, hasKeys);
+    if (obstacle !== undefined)
       throw unavailable(
         this.#url,
         this.#act,
-        `it has the partitioner ${partitioner}, and the backup has ${shape.partitioner}, so a key would be in two partitions. Delete the topic, or restore it under another name with --as`,
+        `${obstacle}. Delete the topic, or restore it under another name with --as`,
       );
-    await create();
+    await this.#ask("/broker/topics", { name: this.#topic, ...shape });
     const shown = await show();
     this.#topicId = Number(shown["topic_id"]);
-    const details = shown["partition_details"] as readonly { readonly next_offset: number }[];
-    this.#partitions = details.map(({ next_offset: next }) => new TargetPartition(next));
+    this.#partitions = endsOf(shown).map((next) => new TargetPartition(next));
   }
 
   /** Gives the topic its settings. That comes last, because they may refuse records that were stored before they were set. */

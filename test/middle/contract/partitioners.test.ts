@@ -81,3 +81,19 @@ test("a restore and a reload store nothing in a topic whose partitioner would sp
   const { out } = await runCommand(["topics", "--url", node.url]);
   expect(JSON.parse(out).partitions).toBe(2);
 }, 60_000);
+
+test.each([
+  [PARTITIONS + 1, false, "so a key would be in two partitions"],
+  [2, true, "not from this backup"],
+])("a restore leaves a topic of %d partitions as it is", async (partitions, isLive, cause) => {
+  const { backup } = await sourceOf(program);
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  await post(node.url, "/broker/topics", { name: "t", partitions });
+  if (isLive) await post(node.url, "/broker/topics/t/produce", {});
+
+  const restore = await runCommand(["restore", backup, node.url, "--topic", "t"]);
+
+  expect(restore).toMatchObject({ code: 1, err: expect.stringContaining(cause) });
+  const { out } = await runCommand(["topics", "--url", node.url]);
+  expect(JSON.parse(out).partitions).toBe(partitions);
+});

@@ -3,7 +3,14 @@
 import { unless } from "../errors.ts";
 import { optionCheck } from "../options.ts";
 import { Handle } from "../tasks/handle.ts";
-import { idOf, PRIORITIES, type Priority, stemOf, type TaskId } from "../tasks/record.ts";
+import {
+  idOf,
+  PRIORITIES,
+  type Priority,
+  roundingIn,
+  stemOf,
+  type TaskId,
+} from "../tasks/record.ts";
 import type { Shared } from "../tasks/set-state.ts";
 import { type Counted, searchCauses } from "./causes.ts";
 import {
@@ -100,9 +107,10 @@ function filterOf(state: Tab, choice: TaskChoice): TaskFilter {
   return filter;
 }
 
-function parsed(json: string | undefined): unknown {
+/** Undefined if the text is cut off, or has an integer that a number would round. */
+function parsed(json = ""): unknown {
   try {
-    return JSON.parse(json ?? "");
+    return roundingIn(json) === undefined ? JSON.parse(json) : undefined;
   } catch {
     return undefined;
   }

@@ -204,7 +204,8 @@ export class Runner implements Omit<Policy, "prepare"> {
       this.#postpone(letter);
     if (!definition?.onDead) return;
     const rounding = roundingIn(task.json);
-    if (rounding !== undefined) return letter.reject(rounding);
+    if (rounding !== undefined)
+      return this.#deps.report(new TypeError(`onDead is skipped. ${rounding}`), letter);
     const [{ elsewhere, hooks }, { name, id, args }] = [this.#deps, task];
     const act = () =>
       definition.onDead?.(args, { reason: trace, attempts: Number(attempts), id }, txn);

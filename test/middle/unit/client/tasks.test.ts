@@ -400,7 +400,10 @@ test("a handler never gets other numbers than those that were sent", async () =>
 
   expect(seen).toEqual([exact]);
   expect((await tasks.list("dead")).tasks).toMatchObject([
-    { error: expect.stringContaining("cannot hold the argument 9007199254740993") },
+    {
+      error: expect.stringContaining("cannot hold the argument 9007199254740993"),
+      args: undefined,
+    },
   ]);
 });
 

@@ -94,7 +94,7 @@ export function recordsWork(target: WorkTarget, valueBytes: number, records: num
 export function consumeWork(target: WorkTarget, limit: number): Work {
   const from = (offset: number): RequestShape => ({
     method: "GET",
-    path: `/broker/consume/${target.topic}/load/${target.partition}?encoding=b64&limit=${limit}&offset=${offset}`,
+    path: `/broker/consume/${target.topic}/load/${target.partition}?encoding=b64&strict=0&limit=${limit}&offset=${offset}`,
     headers: authorization(target),
   });
   return {

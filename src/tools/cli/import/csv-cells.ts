@@ -151,6 +151,8 @@ function isData(cell: string, column: number, header: Cells, sample: readonly Ce
 export function headerOf(sample: readonly Cells[]): Cells | undefined {
   const width = usualOf(sample.map(widthOf)).value;
   const isTitle = (row: Cells): boolean => {
+    if (row.cells.length > 2 && row.cells.filter(isFilled).length === 1 && row === sample[0])
+      return true;
     const used = widthOf(row);
     return used < width && (used === 1 || used * 2 <= width);
   };

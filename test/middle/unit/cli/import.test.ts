@@ -169,6 +169,7 @@ test.each<[string, string[], unknown[]]>([
   ['a\tb\tc\n1\t"Big\t5\n2\tPipe 3"\t7\n', ["--no-quotes"], ['"Big', 'Pipe 3"']],
   ['a,b\n1,"Dear Al\nyes, gladly"\n', ["--quotes"], ["Dear Al\nyes, gladly"]],
   ["Prices,,\n,,\nname,price,\nZoë,1.5,\n", ["--header-line", "3"], [1.5]],
+  [",Customers,\nname,city,land\nAl,Rome,IT\n", ["--header-line", "2"], ["Rome"]],
   ["name,\nann,Paris\nbob,Rome\n", ["--header-line", "2"], ["Rome"]],
   ["user\tgroups\nann\t1,2\nbob\t3,10\n", ["--text", "groups"], ["1,2", "3,10"]],
   ['title\n"Big\nAbba\nThe 12"\n', ["--quotes"], [undefined]],

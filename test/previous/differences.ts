@@ -15,39 +15,9 @@ export interface Difference {
   readonly edited?: string;
 }
 
-export const DIFFERENCES: readonly Difference[] = [
-  {
-    file: "test/quick/contract/node.test.ts",
-    test: "another authentication scheme is refused",
-    lines: ["Basic authentication with a valid token"],
-    edited: "test/suites/http/auth.ts",
-    edits: [["headers: { authorization: basic }", 'headers: { authorization: "Token dev" }']],
-  },
-  {
-    file: "test/middle/contract/node-rest.test.ts",
-    test: "counts, orders, compares and returns integers beyond 2^63 exactly",
-    lines: ["A name in SQL that is no built-in column"],
-    edited: "test/suites/http/sql.ts",
-    edits: [
-      [
-        "write value->>'price', in a join TABLE.value->>'price', or if it is nested value->>'$.OUTER.price'",
-        "No record has this field",
-      ],
-      ["write value->>'unit price'", "No record has this field"],
-    ],
-  },
-  {
-    file: "test/middle/contract/command-failures.test.ts",
-    test: "an unknown command, page or shell and an invalid address or id are invalid arguments",
-    lines: ["`ayder docs` searches the manual"],
-    edits: [
-      [
-        '["docs", "nothing"], "must be model, start, how-to, "',
-        '["docs", "xyzzyq"], "No page has"',
-      ],
-    ],
-  },
-];
+export const DIFFERENCES: readonly Difference[] = [];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */
-export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {};
+export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {
+  "test/suites/http/client.ts": [["slow@1:2:1000", "slow@admin@1:2:1000"]],
+};

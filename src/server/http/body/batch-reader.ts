@@ -99,7 +99,7 @@ class BatchReader {
   #refusal: Refusal | undefined;
   /** One bit for each of `MEMBERS` that the current record has. */
   #seen = 0;
-  /** An unknown name, or a time in another unit. Those are mistakes of the program, so they refuse the whole batch. */
+  /** An unknown name, or a wrong due time. Those are mistakes of the program, so they refuse the whole batch. */
   #mistake: Refusal | undefined;
 
   constructor(bytes: Uint8Array) {
@@ -267,7 +267,8 @@ class BatchReader {
     const isText = this.#json.peek() === QUOTE;
     const ms = this.#time(name);
     const rule = isText ? undefined : otherUnitRule(ms);
-    if (rule !== undefined) this.#mistake ??= invalidParameter(name, ms, rule);
+    // Seconds with a fraction or in a string are no valid time at all.
+    this.#mistake ??= rule === undefined ? this.#refusal : invalidParameter(name, ms, rule);
     return ms;
   }
 

@@ -2,7 +2,7 @@
 
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { parseJson } from "../../../base/lib/json.ts";
-import { asUtf8 } from "../../../base/lib/user-text.ts";
+import { asUtf8, startOf } from "../../../base/lib/user-text.ts";
 import { formFields, jsonMembers, multipartFields } from "./scan.ts";
 
 const SHORT_BYTES_MAX = 1024;
@@ -17,7 +17,7 @@ export function jsonOf(body: Uint8Array, mayBeForm = false): unknown {
   try {
     const parts = mayBeForm ? multipartFields(body) : undefined;
     if (parts) return Object.fromEntries(parts.map(([name, value]) => [name, decodeText(value)]));
-    const text = decodeText(asUtf8(body) ?? body);
+    const text = decodeText(asUtf8(body) ?? body.subarray(startOf(body).markBytes));
     if (!(mayBeForm && FORM.test(text))) return parseJson(text);
     const fields = Object.fromEntries(new URLSearchParams(text));
     return fields["payload"] === undefined ? fields : parseJson(fields["payload"]);

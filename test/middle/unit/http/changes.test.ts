@@ -97,6 +97,7 @@ describe.each(["0", "2"])("with %s HTTP threads", (RF_HTTP_THREADS) => {
   test.each([
     [{ delay: 5 }, "the nearest is delay_ms"],
     [{ not_before_ms: SECONDS }, "looks like seconds"],
+    [{ not_before_ms: SECONDS + 0.5 }, "must be a whole number"],
   ])("%j in one record refuses its whole batch", async (field, cause) => {
     const before = await state();
     const records = [{ value: "a" }, { value: "b", ...field }];

@@ -126,7 +126,7 @@ async function createMissing(
   const wanted = [...errors.keys().take(CREATED_MAX)];
   const creating = call.broker.wantedTopics.create(wanted, config.kafka?.partitions ?? 1);
   if (creating === undefined) {
-    const [last = "", waitMs] = [wanted.at(-1), Math.max(0, untilMs - performance.now())];
+    const [last = "", waitMs] = [wanted.at(-1), untilMs - performance.now()];
     await longPolls.pause(call.signal, waitMs, (wake) => call.broker.onTopic(last, wake));
     return errors;
   }

@@ -143,7 +143,8 @@ export class LongPolls {
       for (const end of ends.splice(0)) end();
       resolve();
     };
-    ends.push(this.begin(signal, waitMs, wake));
+    // `begin` takes 0 for no limit.
+    ends.push(this.begin(signal, Math.max(1, waitMs), wake));
     if (subscribe !== undefined) ends.push(subscribe(wake));
     return promise;
   }

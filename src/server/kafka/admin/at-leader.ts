@@ -156,7 +156,7 @@ async function askLeader(
   let isOver = false;
   let reply: string | undefined;
   let isSent = false;
-  await call.serving.longPolls.pause(call.signal, Math.max(1, waitMs), (wake) => {
+  await call.serving.longPolls.pause(call.signal, waitMs, (wake) => {
     const request = { ...asked, rights: grant.rights, ...asOneAccess(grant) };
     const cancel = broker.relay.ask(request, (answer) => {
       reply = answer;

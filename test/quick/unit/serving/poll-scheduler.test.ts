@@ -119,3 +119,19 @@ test("polls that time out together end one after the other, and a record or a me
   expect(passes).toEqual(["a woken member", "b", "c"]);
   expect(polls.polls).toBe(0);
 });
+
+test("a pause whose time is used up still ends", async () => {
+  const after = (_: number, ring: () => void) => {
+    queueMicrotask(ring);
+    return () => undefined;
+  };
+  const parts = { alarms: { after } as Alarms, lifecycle: new Lifecycle(), shares: new Shares() };
+  const polls = new LongPolls(
+    { ...parts, pollScheduler: new PollScheduler() },
+    { waitingReadersMax: 10 },
+  );
+
+  const paused = polls.pause(new AbortController().signal, 0).then(() => "ended");
+
+  expect(await Promise.race([paused, Bun.sleep(1)])).toBe("ended");
+});

@@ -4,7 +4,7 @@ import { deepStrictEqual, ok } from "node:assert";
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { HttpRequest } from "./http-requests.ts";
 
-/** No drawn request names this topic. */
+/** No drawn request names this topic, or its group of the same name. */
 export const PASSED_TOPIC = "team.passed";
 
 interface Page {
@@ -21,7 +21,7 @@ export async function passReader(prng: Prng, call: (request: HttpRequest) => Pro
   const write = (length: number) =>
     post("/broker/txn", { produce: Array.from({ length }, () => ({ ...place, value: "v" })) });
   const read = (query: object) => {
-    const params = { topic: PASSED_TOPIC, group: "passed" };
+    const params = { topic: PASSED_TOPIC, group: PASSED_TOPIC };
     const request = { method: "GET", path: "/broker/consume/:topic/:group", params, query };
     return call(request) as Promise<Page>;
   };
@@ -31,7 +31,7 @@ export async function passReader(prng: Prng, call: (request: HttpRequest) => Pro
 
   await post("/broker/topics", { name: PASSED_TOPIC, partitions: 1 });
   await write(count);
-  await post("/broker/commit", { ...place, group: "passed", offset: next - 1 });
+  await post("/broker/commit", { ...place, group: PASSED_TOPIC, offset: next - 1 });
   await post("/broker/delete-before", { ...place, before_offset: deleted });
   if (expires) await retain(1);
   while (expires && (await read({ offset: 0 })).messages?.length !== 0)

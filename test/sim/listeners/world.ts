@@ -438,6 +438,10 @@ export class ListenerWorld {
   #judgeRest(): void {
     // The wait of a client that has left may last until its own deadline.
     this.jump(130_000);
+    // A removed leader never learns the outcome of its last writes. It gives up by its running clock, which ignores jumps.
+    for (const node of this.#cluster.live())
+      if (node.hasReplica && !this.#members().includes(node))
+        this.#pass(node.replica.consensus.tuning.orphanMs);
     const before = this.#loop.work;
     this.#pass(IDLE_MS);
     const work = this.#loop.work - before;

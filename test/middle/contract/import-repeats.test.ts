@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { runCommand, startNode } from "../../support/process/node.ts";
 
-test("a corrected file, or the same with other options, needs --again", async () => {
+test("a corrected file, or the same with other options, is refused", async () => {
   await using node = await startNode({ dataDir: join(testDirectory(), "data") });
   const file = join(testDirectory(), "stock.csv");
   const run = (...words: string[]) => runCommand([...words, "--url", node.url]);
@@ -14,7 +14,11 @@ test("a corrected file, or the same with other options, needs --again", async ()
   await Bun.write(file, "item,count\nnut,4\nbolt,7\n");
   await run("import", "t", file);
 
-  expect(await run("import", "t", file, "--text", "count")).toMatchObject(refused);
+  // The same rows twice are of use to nobody, so `--again` is no advice here.
+  expect(await run("import", "t", file, "--text", "count")).toMatchObject({
+    code: 64,
+    err: expect.stringContaining("a new topic, or delete the topic first\n"),
+  });
   await Bun.write(file, "item,count\nnut,5\nbolt,7\n");
   expect(await run("import", "t", file)).toMatchObject(refused);
   expect(await count()).toBe(2);

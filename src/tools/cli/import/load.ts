@@ -55,7 +55,7 @@ export async function storedRowsOf(load: Load, { note }: Listener): Promise<numb
   if (ofContent !== undefined && ofContent.stored === ofContent.rows) {
     if (!load.isAgain && (await digestsOf(load.rows, load.rows.count)).digest !== ofContent.digest)
       throw new BadInput(
-        "The file was imported with other options, and its rows stay as they are: import it into a new topic, or store all rows once more with --again",
+        "The file was imported with other options, and its rows stay as they are: import it into a new topic, or delete the topic first",
       );
     return load.rows.count;
   }

@@ -13,18 +13,21 @@ from ayder.testing import start_node
 OLD = Path(__file__).parents[3] / "dist/ayder-0.5.0"
 
 
-def test_a_dead_job_has_its_stack_trace_and_comes_back(ayder, name):
+@pytest.mark.parametrize(
+    ("settings", "state", "kept"), [({}, "settled", 0), ({"dead_letter": None}, "dead", 1)]
+)
+def test_a_dead_job_has_its_stack_trace_and_comes_back(ayder, name, settings, state, kept):
     def fail(job, _):
         raise ValueError("x" * 9000)
 
     place = ayder.produce(name, "bad", key="k", headers={"task": "mail"})
-    ayder.work(name, "q", fail, queue={"max_attempts": 1}, until_empty=True).wait()
+    ayder.work(name, "q", fail, queue={"max_attempts": 1, **settings}, until_empty=True).wait()
 
     [dead] = ayder.queues.jobs(name, "q", state="dead", key="k")
-    assert (dead.key, dead.text(), dead.attempts, dead.headers) == ("k", "bad", 1, {"task": "mail"})
+    assert (dead.key, dead.text(), dead.attempts, dead.headers["task"]) == ("k", "bad", 1, "mail")
     assert dead.reason == "ValueError: ".ljust(1000, "x") and ", in fail\n" in dead.stack_trace
-    assert [(one.group, one.dead_kept) for one in ayder.queues.list(name)] == [("q", 1)]
-    assert ayder.queues.job(name, "q", place.partition, place.offset).state == "dead"
+    assert [(one.group, one.dead_kept) for one in ayder.queues.list(name)] == [("q", kept)]
+    assert ayder.queues.job(name, "q", place.partition, place.offset).state == state
     assert ayder.queues.redrive(name, "q").count == 1
     again = ayder.queues.job(name, "q", place.partition, place.offset)
     assert (again.state, again.text()) == ("ready", "bad")

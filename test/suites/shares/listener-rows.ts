@@ -122,7 +122,9 @@ export const LISTENER_ROWS: readonly Row[] = [
           begin(scene, "GET /broker/tail/b.t/0");
         }
         await untilUsed(limit, 20);
-        await expectRefused(scene, "waiting_readers", "GET", "/broker/consume/b.t/g/0?wait_ms=9");
+        // A wait that is over before it begins needs no place.
+        const path = "/broker/consume/b.t/g/0?wait_ms=50000";
+        await expectRefused(scene, "waiting_readers", "GET", path);
       },
       async kafka(scene) {
         const limit = lowered(scene, "waiting_readers", 20);

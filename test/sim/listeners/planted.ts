@@ -40,14 +40,14 @@ export const LISTENER_PLANTED = {
   /** A group's name means the same group for all teams. */
   teams_share_groups: {
     violation: /Team A cannot join its group|Team B has changed team A's (group|positions)/,
-    hint: 14,
+    hint: 16,
     features: { teams: true, groups: true },
     plant: plantSharedGroups,
   },
   /** A transactional id belongs to the team that takes it first. */
   teams_share_ids: {
     violation: /Team A cannot get its transactional id|Team B has changed team A's transaction/,
-    hint: 8,
+    hint: 13,
     features: { teams: true, txn: true },
     plant: () => [replace(KafkaTransactions.prototype, { keyOf: (name) => name })],
   },

@@ -17,7 +17,7 @@ import type { Findable } from "./search.ts";
 
 /** The bugs that can be planted in a simulated single node. */
 export const PLANTED = {
-  ack_before_sync: { violation: /The log ends at \d+, but \d+ was acknowledged/, hint: 5 },
+  ack_before_sync: { violation: /The log ends at \d+, but \d+ was acknowledged/, hint: 6 },
   accept_torn_entry: {
     violation:
       /The slice from \d+ has more in it|The record at \d+ is broken|has write \d+ in part/,
@@ -28,7 +28,7 @@ export const PLANTED = {
     violation: /A write must hold whole entries|A sealed entry must have a valid header/,
     hint: 63,
   },
-  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 937 },
+  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 976 },
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
   archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 152 },
   archive_forgets_records: {

@@ -2,12 +2,16 @@
 // because afterwards nobody can tell whether a deleted offset was a record or a hole.
 
 import { DamagedRecords } from "../../base/lib/fatal.ts";
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import { ColdFailure } from "../../base/model/cold-reads.ts";
 import type { ControlCommand } from "../../base/model/command-codec.ts";
 import { deletionMarksSet } from "../../base/model/deletion-marks.ts";
+import type { Refusal } from "../../base/model/errors.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import type { Term } from "../replica/mod.ts";
-import { recordCountOf, type Topic, type TopicsState } from "../topics/mod.ts";
-import { type ReadRecords, rangeOf } from "./queues/record-range.ts";
+import type { Topic, TopicsState } from "../topics/mod.ts";
+import { rangeOf } from "./queues/record-range.ts";
+import type { RecordReads } from "./record-reads.ts";
 
 /** A new start offset, with the stored bytes of all records that its partition ever had below it. */
 interface Floor {
@@ -38,28 +42,20 @@ export function floorCommands(
 }
 
 /**
- * The offset after a partition's last record below `end`; its start offset if there is none. Aborted ranges are no records,
- * and the holes of a repair are such ranges.
+ * The offset after a partition's last record in `[from, end)`; `from` if there is none. Only a read shows all holes: the state
+ * does not list those of compaction, and forgets aborted ranges in packs. A damaged place counts as a record. Fails if the bucket
+ * does not answer.
  */
-export function recordsEndOf(topic: Topic, partition: number, end: number): number {
-  let [low, high] = [topic.startOffset[partition] ?? 0, end];
-  for (let probe = end - 1; low < high; probe = Math.floor((low + high) / 2))
-    if (recordCountOf(topic, partition, probe, high) > 0) low = probe + 1;
-    else high = probe;
-  return low;
-}
-
-/** Like `recordsEndOf`, for a topic with holes of compaction, which only its files show. What cannot be read counts as a record. */
-export async function readRecordsEnd(
+export async function recordsEndOf(
   term: Term,
-  read: ReadRecords,
-  topic: Topic,
-  partition: number,
+  records: Pick<RecordReads, "read">,
+  place: { readonly topicId: number; readonly partition: number },
+  from: number,
   end: number,
-): Promise<number> {
-  const hasRecord = async (from: number, to: number): Promise<boolean> => {
-    for (let offset = from; offset < to; ) {
-      const batch = read({ topicId: topic.id, partition, offset, maxRecords: 1, maxBytes: 1 });
+): Promise<Result<number, Refusal>> {
+  const hasRecord = async (first: number, to: number): Promise<boolean> => {
+    for (let offset = first; offset < to; ) {
+      const batch = records.read({ ...place, offset, maxRecords: 1, maxBytes: 1 });
       // The bytes of a read are valid only until the next `await`.
       const range = rangeOf(batch instanceof Promise ? await batch : batch, offset, to, () => 0);
       if (range.offsets.length > 0 || range.to === offset) return true;
@@ -67,13 +63,14 @@ export async function readRecordsEnd(
     }
     return false;
   };
-  let [low, high] = [topic.startOffset[partition] ?? 0, end];
+  let [low, high] = [from, end];
   try {
     for (let probe = end - 1; low < high; probe = Math.floor((low + high) / 2))
       if (await term.after(hasRecord(probe, high))) low = probe + 1;
       else high = probe;
   } catch (error) {
     if (!(error instanceof DamagedRecords)) throw error;
+    if (error instanceof ColdFailure && error.nextOffset === undefined) return fail(error.refusal);
   }
-  return high;
+  return succeed(high);
 }

@@ -8,6 +8,7 @@ import type { Replica, Term } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
 import { floorCommands, recordsEndOf } from "./floors.ts";
+import type { RecordReads } from "./record-reads.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
 type Outcome = Promise<Result<undefined, Refusal>>;
@@ -41,6 +42,7 @@ export function leavesPacks(topic: Topic, partition: number, search: FloorSearch
 export class PackedRetention {
   readonly #replica: Replica;
   readonly #controls: Controls;
+  readonly #records: Pick<RecordReads, "read">;
   readonly #tuning: BrokerTuning;
   /** The jobs that wait, and the times of recent searches, by partition key and oldest first. */
   readonly #waiting = new Map<number, PackedJob>();
@@ -48,9 +50,15 @@ export class PackedRetention {
   #isBusy = false;
   #nextMs = 0;
 
-  constructor(replica: Replica, controls: Controls, tuning: BrokerTuning) {
+  constructor(
+    replica: Replica,
+    controls: Controls,
+    records: Pick<RecordReads, "read">,
+    tuning: BrokerTuning,
+  ) {
     this.#replica = replica;
     this.#controls = controls;
+    this.#records = records;
     this.#tuning = tuning;
   }
 
@@ -89,14 +97,23 @@ export class PackedRetention {
       const search = job.searchOf();
       const isPacked = search.offset < (topic.packedEnd[partition] ?? 0);
       if (!isPacked || this.#replica.state.byId(topic.id) !== topic) continue;
-      const advanced = await term.after(this.#controls.packs.advance(search));
-      const raised = advanced.ok ? await term.after(this.#raise(job, search)) : advanced;
+      const from = search.offset;
+      const isPast = leavesPacks(topic, partition, search);
+      const advanced = isPast ? DONE : await term.after(this.#controls.packs.advance(search));
+      if (!advanced.ok) return advanced;
+      const place = { topicId: topic.id, partition };
+      const end = await term.after(recordsEndOf(term, this.#records, place, from, search.offset));
+      const raised = end.ok ? await term.after(this.#raise(job, search, end.value)) : end;
       if (!raised.ok) return raised;
     }
     return DONE;
   }
 
-  #raise({ topic, partition, searchOf, found }: PackedJob, search: FloorSearch): Outcome {
+  #raise(
+    { topic, partition, searchOf, found }: PackedJob,
+    search: FloorSearch,
+    recordsEnd: number,
+  ): Outcome {
     found(search);
     const { offset: startOffset, bytesBelow } = search;
     const isHigher = (): boolean =>
@@ -109,7 +126,6 @@ export class PackedRetention {
       const isDue = olderThanMs >= search.olderThanMs && dropToBytes >= search.dropToBytes;
       if (!isHigher() || !isDue || startOffset > endOffset) return { answer: DONE };
       const floor = { partition, startOffset, bytesBelow };
-      const recordsEnd = recordsEndOf(topic, partition, startOffset);
       const commands = floorCommands(this.#replica.state, topic, floor, recordsEnd);
       return { commands, outcome: () => DONE };
     });

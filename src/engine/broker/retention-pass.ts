@@ -12,7 +12,7 @@
 // 2. `#walk` runs all searches in one walk over the log.
 // 3. `#raise` writes the new start offsets. It checks each again first, because a limit may have
 //    been loosened, or a queue may have begun to keep records. It also marks where the deleted
-//    records end (`floors.ts`), which takes a read in a compacted topic.
+//    records end (`floors.ts`), which takes a read. If they end in the bucket, `PackedRetention` takes over.
 //
 // The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
@@ -24,7 +24,7 @@ import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import { type RetentionRule, removedBytesOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
-import { floorCommands, readRecordsEnd, recordsEndOf } from "./floors.ts";
+import { floorCommands, recordsEndOf } from "./floors.ts";
 import { leavesPacks, type PackedJob, PackedRetention } from "./packed-retention.ts";
 import type { Queues } from "./queues/queues.ts";
 import type { RecordReads } from "./record-reads.ts";
@@ -84,7 +84,7 @@ interface RetentionDependencies {
   readonly controls: Controls;
   readonly rocket: RocketTopics;
   readonly queues: Pick<Queues, "keptOffset">;
-  readonly records: Pick<RecordReads, "read">;
+  readonly records: Pick<RecordReads, "read" | "localStart">;
 }
 
 /** Enforces retention by raising the start offsets of partitions. Runs one pass at a time. */
@@ -115,7 +115,7 @@ export class RetentionPass {
     this.#controls = controls;
     this.#rocket = rocket;
     this.#agenda = replica.state.newAgenda();
-    this.#packed = new PackedRetention(replica, controls, tuning);
+    this.#packed = new PackedRetention(replica, controls, records, tuning);
   }
 
   /** Starts a retention pass with the configured rules when one is due. */
@@ -278,17 +278,14 @@ export class RetentionPass {
     this.#search(pass, topic, partition, searchOf(topic, partition, limits, nowMs, keptOffset));
   }
 
-  #search(
-    { searches, walk, limitsOf, defer }: Pass,
-    topic: Topic,
-    partition: number,
-    search: FloorSearch,
-  ): void {
+  #search(pass: Pass, topic: Topic, partition: number, search: FloorSearch): void {
     if (leavesPacks(topic, partition, search)) {
-      searches.push({ topic, partition, search });
-      walk.add(search);
-      return;
-    }
+      pass.searches.push({ topic, partition, search });
+      pass.walk.add(search);
+    } else this.#defer(pass, topic, partition);
+  }
+
+  #defer({ limitsOf, defer }: Pass, topic: Topic, partition: number): void {
     defer({
       topic,
       partition,
@@ -373,43 +370,46 @@ export class RetentionPass {
     const floors = pass.floors.splice(0, this.#tuning.floorsPerEntryMax);
     pass.isWaiting = true;
     const term = this.#replica.leadership.term();
-    const raised = this.#readEnds(term, floors).then((ends) => this.#submit(pass, floors, ends));
+    const raised = this.#readEnds(term, pass, floors).then((ends) => this.#submit(pass, ends));
     void term.outcomeOf(raised).then(() => {
       pass.isWaiting = false;
     });
   }
 
-  /** Where the records end that each floor of a compacted topic deletes. */
-  async #readEnds(term: Term, floors: readonly Searched[]): Promise<Map<Searched, number>> {
-    const ends = new Map<Searched, number>();
-    const read = this.#records.read.bind(this.#records);
+  /** The floors that need no bucket, each with the end of the records that it deletes. */
+  async #readEnds(
+    term: Term,
+    pass: Pass,
+    floors: readonly Searched[],
+  ): Promise<[Searched, number][]> {
+    const ends: [Searched, number][] = [];
     for (const floor of floors) {
       const { topic, partition, search } = floor;
-      if (!topic.settings.mayHaveHoles) continue;
-      const end = readRecordsEnd(term, read, topic, partition, search.offset);
-      ends.set(floor, await term.after(end));
+      const place = { topicId: topic.id, partition };
+      const from = this.#records.localStart(topic.id, partition);
+      const hasPacked = from > (topic.startOffset[partition] ?? 0);
+      const end = await term.after(recordsEndOf(term, this.#records, place, from, search.offset));
+      if (end.ok && (end.value > from || !hasPacked)) ends.push([floor, end.value]);
+      else this.#defer(pass, topic, partition);
     }
     return ends;
   }
 
   #submit(
     pass: Pass,
-    floors: readonly Searched[],
-    ends: ReadonlyMap<Searched, number>,
+    ends: readonly (readonly [Searched, number])[],
   ): Promise<Result<undefined, Refusal>> {
     const { state, time } = this.#replica;
     const done = { ok: true, value: undefined } as const;
     return this.#controls.submit(() => {
       const nowMs = time.now();
-      const commands = floors.flatMap((floor) => {
-        const { topic, partition, search } = floor;
+      const commands = ends.flatMap(([{ topic, partition, search }, recordsEnd]) => {
         // The limits may have been loosened since the search, or a queue may have begun to keep records.
         const { offset: startOffset, bytesBelow, olderThanMs, dropToBytes } = search;
         const keptOffset = this.#queues.keptOffset(topic.id, partition);
         const due = searchOf(topic, partition, pass.limitsOf(topic, partition), nowMs, keptOffset);
         const isDue = due.olderThanMs >= olderThanMs && due.dropToBytes >= dropToBytes;
         if (!isDue || startOffset > keptOffset) return [];
-        const recordsEnd = ends.get(floor) ?? recordsEndOf(topic, partition, startOffset);
         return floorCommands(state, topic, { partition, startOffset, bytesBelow }, recordsEnd);
       });
       return commands.length === 0 ? { answer: done } : { commands, outcome: () => done };

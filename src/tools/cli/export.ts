@@ -105,7 +105,8 @@ function printDirectory(directory: string, { values }: Given<"export">, output: 
   const missing = salvage.missing.filter(isWanted);
   const packed = salvage.packed.filter(isWanted);
   // Standard output contains only records, so missing records are reported on standard error.
-  if (damagedPlaces > 0)
+  const isWhole = damagedPlaces === 0 && packed.length === 0;
+  if (!isWhole)
     output.complain(
       values.json
         ? JSON.stringify({
@@ -120,26 +121,19 @@ function printDirectory(directory: string, { values }: Given<"export">, output: 
         : [
             `Exported ${count} records, skipped ${damagedPlaces} damaged parts`,
             ...missingLines(missing),
+            ...packedLines(packed),
             ...problems,
           ].join("\n"),
     );
-  else if (values.json && (packed.length > 0 || isInUse))
-    output.complain(
-      JSON.stringify({
-        ok: true,
-        records: count,
-        ...(isInUse && { in_use: true }),
-        ...packedDetails(packed),
-      }),
-    );
-  else if (count === 0 && packed.length === 0 && values.topic !== "")
+  else if (values.json && isInUse)
+    output.complain(JSON.stringify({ ok: true, records: count, in_use: true }));
+  else if (count === 0 && values.topic !== "")
     output.complain(
       values.json
         ? JSON.stringify({ ok: true, records: 0, topic: values.topic })
         : `The directory has no records of the topic ${values.topic}`,
     );
-  if (!values.json) for (const line of packedLines(packed)) output.complain(line);
-  return damagedPlaces === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
+  return isWhole ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
 /** The JSON lines of some records. */

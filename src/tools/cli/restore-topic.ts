@@ -46,7 +46,7 @@ const PROGRESS_MS = 200;
 /** The consumer group under which a topic restore reads the last record of a partition. No offset is committed for the group. */
 const READER = "ayder.restore";
 
-/** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records; throws when the topic is missing, or could not be restored completely. */
+/** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records, also packed ones; throws when the topic is missing, or could not be restored completely. */
 export async function restoreTopic(
   given: Given<"restore">,
   url: URL,
@@ -87,10 +87,11 @@ export async function restoreTopic(
   output.progress("");
   const { stored, found, groups } = target;
   const { missing, packed } = topic;
+  const isWhole = missing.length + packed.length === 0;
   output.print(
     json
       ? JSON.stringify({
-          ok: true,
+          ok: isWhole,
           topic: as,
           partitions,
           stored,
@@ -103,7 +104,7 @@ export async function restoreTopic(
   );
   if (!json)
     for (const line of [...missingLines(missing), ...packedLines(packed)]) output.complain(line);
-  return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
+  return isWhole ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
 function storedTopic(file: string, shelf: BackupShelf, name: string): StoredTopic {

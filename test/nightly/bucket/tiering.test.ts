@@ -98,13 +98,14 @@ async function expectReports(leader: ClusterNode, directory: string): Promise<vo
   for (const words of [
     ["backup", leader.url, file, ...token],
     ["verify", file],
-    ["restore", file, leader.url, "--topic", "history", "--as", "recent", ...token],
   ])
     expect(await runCommand(words)).toMatchObject({ code: 0, output: expect.stringMatching(line) });
+  const restore = ["restore", file, leader.url, "--topic", "history", "--as", "recent", ...token];
+  expect(await runCommand(restore)).toMatchObject({ code: 3, err: expect.stringMatching(line) });
   await leader.kill("SIGTERM");
   expect((await runCommand(["inspect", leader.dataDir])).out).toMatch(line);
   const exported = await runCommand(["export", "--data", leader.dataDir, "--topic", "history"]);
-  expect(exported).toMatchObject({ code: 0, err: expect.stringMatching(line) });
+  expect(exported).toMatchObject({ code: 3, err: expect.stringMatching(line) });
   leader.start();
 }
 

@@ -134,11 +134,10 @@ def test_a_node_that_cannot_start_says_why_and_leaves_nothing(tmp_path, monkeypa
 
 
 @pytest.mark.parametrize(("settings", "delay"), [({}, 0), ({"RF_GROUP_INITIAL_DELAY_MS": 5}, 5)])
-def test_groups_have_no_delay_and_an_older_binary_starts(tmp_path, monkeypatch, settings, delay):
+def test_groups_have_no_delay(tmp_path, monkeypatch, settings, delay):
     binary = tmp_path / "ayder"
     binary.write_text(f"""#!/bin/sh
 echo "$RF_GROUP_INITIAL_DELAY_MS" > "{tmp_path}/delay"
-echo '{{"level":"warn","event":"unknown_variable","variable":"RF_GROUP_INITIAL_DELAY_MS"}}' >&2
 exec "{os.path.abspath(os.environ["AYDER_BIN"])}"
 """)
     binary.chmod(0o755)

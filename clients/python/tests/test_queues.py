@@ -1,16 +1,13 @@
-"""Dead, expired, postponed, merged and cancelled jobs, priorities, and a node that has none."""
+"""Dead, expired, postponed, merged and cancelled jobs, and priorities."""
 
 import asyncio
 import threading
 import time
-from pathlib import Path
 
 import pytest
 
-from ayder import AyderError, Record
+from ayder import Record
 from ayder.testing import start_node
-
-OLD = Path(__file__).parents[3] / "dist/ayder-0.5.0"
 
 
 @pytest.mark.parametrize(
@@ -305,36 +302,6 @@ def test_a_worker_says_whether_it_is_alive(ayder, name, until):
     failed = ayder.work(name, "missing", print, queue=False)
 
     assert not worker.is_alive and until(lambda: not failed.is_alive)
-
-
-@pytest.mark.skipif(not OLD.exists(), reason="test/build-previous.sh builds the release")
-def test_an_old_node_s_missing_features_are_named(monkeypatch):
-    monkeypatch.setenv("AYDER_BIN", str(OLD))
-    with start_node() as node:
-        ayder, queues = node.client, node.client.queues
-        queues.put("t", "q")
-        ayder.produce("t", 1, key="k")
-        for feature, call in (
-            ("coalesce", lambda: queues.put("t", "q", order="key", coalesce=True)),
-            ("max_leased", lambda: queues.put("new", "q", max_leased=1)),
-            ("emptying", lambda: queues.empty("t", "q")),
-            ("cancelling", lambda: queues.cancel("t", "q", key="k")),
-            ("state of one job", lambda: queues.job("t", "q", 0, 0)),
-            ("dead jobs", lambda: list(queues.jobs("t", "q", state="dead"))),
-            ("dead jobs", lambda: queues.redrive("t", "q")),
-            ("several queues", lambda: ayder.work(["t", "u"], "q", print).wait()),
-            ("delay", lambda: ayder.work("t", "q", lambda job, _: job.release(delay=1)).wait()),
-        ):
-            with pytest.raises(AyderError, match=f"The node lacks .*{feature}"):
-                call()
-
-        assert queues.get("t", "q").settings["order"] == "none"
-        assert [(job.key, job.attempts) for job in queues.jobs("t", "q")] == [("k", 0)]
-        queue = {"dead_letter": "dead", "max_attempts": 1}
-        ayder.work("t", "q", lambda *_: {}["k"], queue=queue, until_empty=True).wait()
-        assert [job.reason for job in queues.jobs("t", "q", state="dead")] == ["KeyError: 'k'"]
-        assert queues.redrive("t", "q").count == 1
-        assert follow_up(ayder, "mails") == [1]
 
 
 def test_stack_traces_yield_to_a_small_limit_on_requests():

@@ -98,8 +98,6 @@ const SILENCE_MS = 1000;
 /** The pause after each failed attempt doubles between these. */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 250;
-/** A new cluster refuses its newer features until it has agreed on their level. These attempts take about three seconds. */
-const FORMING_FAILURES_MAX = 20;
 /** The errors of Node and Bun for a request that never left this machine. */
 const NOT_SENT = /^(ECONNREFUSED|ConnectionRefused|ENOTFOUND|EAI_AGAIN|FailedToOpenSocket)$/;
 /** An attempt that its deadline cuts off has an unknown outcome, so none begins with less time than this, or than its pause. */
@@ -247,7 +245,6 @@ export class Cluster {
         error.isPassing ||
         (isRefused && !wasRefused) ||
         (isExpired && performance.now() < freshEndMs) ||
-        (error.code === "upgrade_pending" && failures < FORMING_FAILURES_MAX) ||
         (isUntrusted(error.cause) && ++untrusted < this.#nodes.length);
       if (!mayPass || (call.isOptional && isKeysFull(error)))
         throw mayBeStored ? withOutcome(error, true) : error;
@@ -327,7 +324,7 @@ export class Cluster {
       Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** failures) * (0.5 + Math.random() / 2);
     if (isLimited(error)) return retryAfterMs(error);
     // Other calls may have moved on already.
-    if (code === "overloaded" || code === "upgrade_pending" || node !== this.#node) return pauseMs;
+    if (code === "overloaded" || node !== this.#node) return pauseMs;
     const leader = code === "redirect_to_leader" ? String(reply["leader_url"] ?? "") : undefined;
     // The token must not leave TLS.
     if (leader?.startsWith(node.startsWith("https:") ? "https://" : "http") === true) {

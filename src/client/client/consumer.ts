@@ -209,19 +209,14 @@ export class Consumer {
         this.#seeks.size > 0 ? SEEK_WAIT_MS : WAIT_MS,
         ...this.#suspects.heldBack().values(),
       );
-      const unwanted = this.#unwanted();
       const { skipDeleted = false } = this.#options;
-      const page = await this.#member.fetch(
+      return await this.#member.fetch(
         this.#limit,
-        unwanted,
+        this.#unwanted(),
         Math.ceil(waitMs),
         signal,
         skipDeleted,
       );
-      // A node of version 0.3.0 ignores `paused`, and answers at once.
-      if (page.messages.some(({ partition }) => unwanted.has(partition)))
-        await pause(backoffMs(1), signal);
-      return page;
     } catch (error) {
       if (signal.aborted) return undefined;
       if (!isTransient(error)) throw error;

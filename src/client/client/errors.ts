@@ -84,28 +84,6 @@ export const stopped = (): AyderError => new AyderError("stopped", "The time of 
 /** Why a handler is aborted by a cancellation of its job. */
 export const cancelled = (): AyderError => new AyderError("cancelled", "The job was cancelled");
 
-/** The error for a feature that the cluster lacks. It keeps the code of the node's refusal, and has the name in `reply.feature`. */
-export function tooOld(feature: string, refusal?: AyderError): AyderError {
-  const { code = "invalid_parameter", status = 0, reply = {} } = refusal ?? {};
-  const message = `The cluster is too old for ${feature}: upgrade all its nodes`;
-  return new AyderError(code, message, { status, reply: { ...reply, feature }, cause: refusal });
-}
-
-/**
- * A `catch` that names the feature if an older cluster has refused it.
- * @param oldMessage Matches how an older node refuses the feature's parameter.
- */
-export const needing =
-  (feature: string, oldMessage?: RegExp) =>
-  (error: unknown): never => {
-    if (!(error instanceof AyderError)) throw error;
-    const isOld =
-      error.code === "route_not_found" ||
-      error.code === "upgrade_pending" ||
-      (error.code === "invalid_parameter" && oldMessage?.test(error.message) === true);
-    throw isOld ? tooOld(feature, error) : error;
-  };
-
 /** An error and its causes, the innermost last. */
 export function chainOf(error: unknown): Partial<Record<"code" | "message" | "stack", unknown>>[] {
   const chain = [];

@@ -1,7 +1,6 @@
 // Reads the jobs of a work queue without leasing them.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { needing, tooOld } from "./errors.ts";
 import { bytesOf, Content, contentOf, fromBase64, textOf } from "./messages.ts";
 import { optionCheck } from "./options.ts";
 import { groupPathOf, queryOf } from "./paths.ts";
@@ -109,14 +108,6 @@ export async function* listJobs(
   checkList(options);
   const { state = "ready", key, order, ...call } = options;
   const path = groupPathOf(topic, group);
-  if (state === "dead") {
-    // An older node would list nothing, although it counts dead jobs.
-    const status = await cluster.json<{ dead_letter?: string | null; dead_kept?: number }>({
-      ...call,
-      path: `${path}?members=1`,
-    });
-    if (status.dead_letter === null && status.dead_kept === undefined) throw tooOld(KEPT_DEAD_JOBS);
-  }
   const keyed = key === undefined ? "" : `&key=${escaped(bytesOf(contentOf(key)))}`;
   let after: string | undefined;
   do {
@@ -140,17 +131,12 @@ export async function readJob(
 ): Promise<ListedJob> {
   if (![partition, offset].every((part) => Number.isSafeInteger(part) && part >= 0))
     throw new TypeError("partition and offset must be whole numbers, at least 0");
-  const wire = await cluster
-    .json<WireListedJob & { readonly state: JobState }>({
-      ...options,
-      path: `${path}/jobs/${partition}/${offset}?encoding=b64`,
-    })
-    .catch(needing("queues.job"));
+  const wire = await cluster.json<WireListedJob & { readonly state: JobState }>({
+    ...options,
+    path: `${path}/jobs/${partition}/${offset}?encoding=b64`,
+  });
   return new ListedJob(wire.state, wire);
 }
-
-/** The name of the feature, for `tooOld`. */
-export const KEPT_DEAD_JOBS = "dead jobs without a dead-letter topic";
 
 const escaped = (bytes: Uint8Array): string =>
   Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");

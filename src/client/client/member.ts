@@ -2,7 +2,7 @@
 
 import type { Cluster } from "./cluster.ts";
 import { AyderError, unless } from "./errors.ts";
-import { Groups, type Position, reset } from "./groups.ts";
+import { type Position, reset } from "./groups.ts";
 import { reasonOf } from "./job.ts";
 import type { Message } from "./messages.ts";
 import { groupPathOf, queryOf } from "./paths.ts";
@@ -13,7 +13,7 @@ import { pause, randomName } from "./waiting.ts";
 
 /** The reply to a consume. */
 export interface Page extends Part {
-  readonly generation?: number;
+  readonly generation: number;
   readonly partitions: readonly number[];
 }
 
@@ -51,9 +51,8 @@ export class Member {
   readonly group: string;
   readonly #sessionMs: number;
   #name = memberName();
-  /** The generation and partitions of the last page, and until when they are certainly this member's. */
+  /** The generation of the last page, and until when its partitions are certainly this member's. */
   #generation = 0;
-  #held: readonly number[] = [];
   #heldUntilMs = 0;
 
   constructor(cluster: Cluster, topic: string, group: string, sessionMs: number) {
@@ -70,12 +69,7 @@ export class Member {
   /** Sets where the group begins, unless it exists. All records of a topic that is created later are new. */
   async begin(from: Position, signal: AbortSignal): Promise<void> {
     try {
-      // A node of version 0.3.0 would ignore `if_new`.
-      const found = await new Groups(this.cluster)
-        .get(this.topic, this.group, { signal })
-        .catch(unless("not_found"));
-      if (found === undefined)
-        await reset(this.cluster, this.#path, from, { if_new: true }, { signal });
+      await reset(this.cluster, this.#path, from, { if_new: true }, { signal });
     } catch (error) {
       unless("topic_not_found", "wrong_group_mode")(error);
     }
@@ -92,8 +86,6 @@ export class Member {
     const query = queryOf({
       member: this.#name,
       session_ms: this.#sessionMs,
-      // A new leader gives these to others only when their holder has said that it is done with them.
-      held: (performance.now() < this.#heldUntilMs && this.#held.join()) || "none",
       paused: [...paused].join() || undefined,
       limit,
       wait_ms: waitMs,
@@ -102,10 +94,7 @@ export class Member {
     });
     const path = this.#path.replace("/groups/", "/consume/") + query;
     const page = await this.cluster.json<Page>({ path, waitMs, signal });
-    if (page.generation === undefined)
-      throw new AyderError("upgrade_pending", "The node's version has no members of groups");
     this.#generation = page.generation;
-    this.#held = page.partitions;
     this.#heldUntilMs = performance.now() + this.#sessionMs;
     return page;
   }

@@ -1,7 +1,6 @@
 // The queues of one worker, in a strict order or with weights, and the one request that leases from all of them.
 
 import type { Cluster } from "./cluster.ts";
-import { needing } from "./errors.ts";
 import { Hold, type WireJob } from "./job.ts";
 import type { LateReplies } from "./late-replies.ts";
 import { optionCheck } from "./options.ts";
@@ -137,7 +136,7 @@ export class QueueSet {
         weight,
       })),
       ack: acks.map(({ job: { topic, group, lease } }) => ({ topic, group, lease })),
-    }).catch(needing("work with several topics", /queues .* not known/));
+    });
   }
 
   /** What the worker knows about a job that it has leased. */

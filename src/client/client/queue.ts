@@ -1,7 +1,7 @@
 // The calls that a worker makes to its work queue.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { AyderError, needing, tooOld, unless } from "./errors.ts";
+import { AyderError, unless } from "./errors.ts";
 import type { Hold, Verdict } from "./job.ts";
 import { bytesOf, fromBase64 } from "./messages.ts";
 import { groupPathOf } from "./paths.ts";
@@ -101,19 +101,8 @@ export class Queue {
       // The node refuses those that it does not know.
       ...others,
     });
-    const newer = [
-      others.coalesce !== undefined && "coalesce",
-      maxLeased !== undefined && "maxLeased",
-    ];
-    const feature =
-      newer.some(Boolean) && `the queue setting ${newer.filter(Boolean).join(" or ")}`;
-    const set = (): Promise<Terms> => {
-      const call = { ...options, method: "PUT", path, body, isRepeatable: true };
-      const reply = this.cluster.heeding<Terms>(call);
-      return feature
-        ? reply.catch(needing(feature, /(coalesce\w*|max_leased) .* not known/))
-        : reply;
-    };
+    const set = (): Promise<Terms> =>
+      this.cluster.heeding<Terms>({ ...options, method: "PUT", path, body, isRepeatable: true });
     let terms: Terms | undefined;
     try {
       terms = await set().catch(unless("topic_not_found"));
@@ -122,7 +111,6 @@ export class Queue {
       // A worker that may not set the queue up uses the one that exists.
       terms = await this.open(false, options).catch(unless("not_found", "topic_not_found"));
       if (terms === undefined) throw error;
-      if (feature && !("coalesce" in terms)) throw tooOld(feature);
       if (settings !== undefined) this.#warnOfOthers(JSON.parse(body), terms);
     }
     if (terms !== undefined) return terms;
@@ -174,8 +162,6 @@ export class Queue {
       stack_trace: hasTraces ? verdict?.trace : undefined,
       delay_ms: verdict?.delayMs,
     });
-    const isPostponed = ({ verdict }: Hold): boolean =>
-      verdict?.kind === "release" && !!verdict.delayMs;
     const reply = this.#post<{ readonly results: readonly Result[] }>(
       "settle",
       {
@@ -184,7 +170,9 @@ export class Queue {
         ack: of("ack").map(named),
         retry: of("retry").map(explained),
         release: of("release").map((hold) =>
-          isPostponed(hold) ? { lease: named(hold), delay_ms: hold.verdict?.delayMs } : named(hold),
+          hold.verdict?.delayMs
+            ? { lease: named(hold), delay_ms: hold.verdict.delayMs }
+            : named(hold),
         ),
         reject: of("reject").map(explained),
         extend: due.map(({ job: { lease } }) => ({ lease, lease_ms: leaseMs })),
@@ -194,13 +182,12 @@ export class Queue {
     try {
       return (await reply).results;
     } catch (error) {
-      // A trace must not cost a settlement: nodes before 0.6.0 refuse the field, and others may refuse its size.
+      // A trace must not cost a settlement: a node may refuse its size.
       const isRefused =
         error instanceof AyderError && (error.status === 400 || error.status === 413);
       if (isRefused && hasTraces && ended.some(({ verdict }) => verdict?.trace))
         return this.settle(ended, due, leaseMs, signal, false);
-      if (!ended.some(isPostponed)) throw error;
-      return needing("release with delayMs", /release.* must be a text/)(error);
+      throw error;
     }
   }
 

@@ -1,14 +1,8 @@
 // Creates, describes and administers work queues.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { AyderError, needing, tooOld } from "./errors.ts";
-import {
-  type JobListOptions,
-  KEPT_DEAD_JOBS,
-  type ListedJob,
-  listJobs,
-  readJob,
-} from "./listed-jobs.ts";
+import { AyderError } from "./errors.ts";
+import { type JobListOptions, type ListedJob, listJobs, readJob } from "./listed-jobs.ts";
 import { contentOf, memberOf } from "./messages.ts";
 import { checkCall, optionCheck } from "./options.ts";
 import { groupPathOf, queryOf } from "./paths.ts";
@@ -31,7 +25,7 @@ export interface QueueStatus {
   readonly waitingWorkers: number;
   /** Why the queue cannot hand out or give up jobs. */
   readonly trouble: string | undefined;
-  /** Estimated bytes that `retain` keeps on the disk beyond the retention. Nodes up to 0.6.0 do not tell. */
+  /** Estimated bytes that `retain` keeps on the disk beyond the retention. */
   readonly retainedBytes?: number | undefined;
   /** The job that keeps most of them. */
   readonly retainingJob?: RetainingJob | undefined;
@@ -88,8 +82,8 @@ export interface RedriveOptions extends KeyOptions {
 interface WireQueue
   extends Pick<QueueStatus, "ready" | "leased" | "delayed" | "dead" | "lost">,
     Pick<QueueSettings, "order" | "retain" | "coalesce"> {
-  readonly max_leased?: number | null;
-  readonly dead_kept?: number;
+  readonly max_leased: number | null;
+  readonly dead_kept: number;
   readonly retained_bytes?: number;
   readonly retaining_job?: Omit<RetainingJob, "untilMs"> & { readonly until_ms?: number };
   readonly mode?: "queue";
@@ -217,7 +211,7 @@ export class Queues {
       path,
       options,
       { state: "unsettled" },
-    ).catch(needing("queues.cancel", /one of waiting, dead$/));
+    );
     return { discarded, cancelled, more };
   }
 
@@ -234,7 +228,7 @@ export class Queues {
       const reply = await this.#administer<"discarded" | "cancelled">("empty", path, options, {
         all: true,
         limit: DISCARD_MAX,
-      }).catch(needing("queues.empty", /all .* not known|one of waiting, dead$/));
+      });
       sum.discarded += reply.discarded;
       sum.cancelled += reply.cancelled;
       sum.more = reply.more;
@@ -246,20 +240,14 @@ export class Queues {
   async redrive(
     topic: string,
     group: string,
-    given: RedriveOptions = {},
+    options?: RedriveOptions,
   ): Promise<{ readonly redriven: number; readonly skipped: number; readonly more: boolean }> {
-    const [{ partition, offset }, limits] = [given, this.#cluster.limits(given)];
-    const { dead_letter: from, dead_kept: kept } = await this.#read(topic, group, limits);
-    const options = { ...given, ...limits };
-    if (from === null && kept === undefined) throw tooOld(KEPT_DEAD_JOBS);
-    // The route for dead letters alone also works in an older cluster.
-    const isLetters = from !== null && !kept && partition === undefined && offset === undefined;
-    type Count = "redriven" | "skipped";
-    const { redriven, skipped, more } = await (isLetters
-      ? this.#administer<Count>("redrive", "/broker/redrive", options, { from, topic, group })
-      : this.#administer<Count>("redrive", `${groupPathOf(topic, group)}/redrive`, options).catch(
-          needing(from === null ? KEPT_DEAD_JOBS : "a redrive by partition and offset"),
-        ));
+    const path = `${groupPathOf(topic, group)}/redrive`;
+    const { redriven, skipped, more } = await this.#administer<"redriven" | "skipped">(
+      "redrive",
+      path,
+      options,
+    );
     return { redriven, skipped, more };
   }
 
@@ -321,7 +309,7 @@ function statusOf(topic: string, group: string, wire: WireQueue): QueueStatus {
     leased,
     delayed,
     dead,
-    deadKept: wire.dead_kept ?? 0,
+    deadKept: wire.dead_kept,
     lost,
     waitingWorkers: wire.waiting_workers,
     trouble: wire.trouble ?? undefined,

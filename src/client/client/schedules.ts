@@ -151,14 +151,9 @@ export class Schedules {
   ): Promise<"cancelled" | "fired" | "missing"> {
     checkCall(options);
     const call = { ...options, method: "DELETE", path: pathOf(topic, name), isRepeatable: true };
-    const wire = await this.#cluster.json<{
-      deleted: boolean;
-      fired?: boolean;
-      last_ms: number | null;
-    }>(call);
+    const wire = await this.#cluster.json<{ deleted: boolean; fired: boolean }>(call);
     if (!wire.deleted) return "missing";
-    // A node of 0.4.0 tells only the last firing of the name.
-    return (wire.fired ?? wire.last_ms !== null) ? "fired" : "cancelled";
+    return wire.fired ? "fired" : "cancelled";
   }
 
   /** Keeps a schedule from firing until `resume`, also if it is set again. Rejects for one that has fired or ended. */

@@ -83,8 +83,6 @@ export class Worker {
       ),
     () => this.#leaseMs,
   );
-  /** False in a cluster that is too old to release a job with a delay. */
-  #mayPostpone = true;
   #leaseMs = 0;
   #attemptsMax = 0;
   #isLeasing = false;
@@ -250,8 +248,7 @@ export class Worker {
       await this.#queues.release(holds, this.#abandoning.signal);
       return true;
     } catch (error) {
-      if (isTooOld(error)) this.#mayPostpone = false;
-      else this.report(error);
+      this.report(error);
       this.#giveBack(holds);
       return false;
     } finally {
@@ -350,7 +347,6 @@ export class Worker {
     const holds = messages.map((wire) => this.#queues.hold(wire, renewedMs));
     const isLast = (hold: Hold): boolean =>
       isAgain(hold) &&
-      this.#mayPostpone &&
       (this.#policy?.isLast?.(hold.job) ?? (!this.#last.isCalm && this.#queues.isLast(hold)));
     const kept = this.#last.admit(holds, isLast);
     if (kept.length > 0) this.#lineUp(kept);
@@ -526,10 +522,7 @@ export class Worker {
       if (ended.length > 0) this.#changed();
     } catch (error) {
       await this.#failed(error);
-      // An older cluster has refused the delay of a release. That stops the worker, but must not cost the jobs an attempt.
-      for (const hold of isTooOld(error) ? ended : [])
-        if (hold.verdict?.kind === "release") hold.verdict = { kind: "release" };
-      this.#others.push(...(isTooOld(error) ? ended : this.#worthAnotherCall(ended, error)));
+      this.#others.push(...this.#worthAnotherCall(ended, error));
     }
   }
 
@@ -589,9 +582,6 @@ export class Worker {
     }
   }
 }
-
-const isTooOld = (error: unknown): boolean =>
-  error instanceof AyderError && "feature" in error.reply;
 
 const isAgain = ({ job }: Hold): boolean => job.attempt > 1;
 

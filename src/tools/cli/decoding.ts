@@ -52,7 +52,6 @@ export const DECODE_PATH = "/broker/decode?consistency=linearizable";
 const REQUEST_ITEMS_MAX = 1000;
 /** A request has at most this size, unless one item is larger. */
 const REQUEST_BYTES_MAX = 1 << 20;
-const BAD_REQUEST = 400;
 const TOO_LARGE = 413;
 /** Eight characters of base64 hold a frame. */
 const FRAME_CHARS = 8;
@@ -67,8 +66,6 @@ export class Decoding {
   /** Shrinks while a record exhausts the memory of a query process. */
   #itemsMax = REQUEST_ITEMS_MAX;
   #isChecked = false;
-  /** A node of 0.5.0 refuses them. */
-  #sendsOrigins = true;
   readonly #failures = new Map<PartName, { count: number; readonly first: string }>();
 
   constructor(connection: Connection, topic: string, options: DecodingOptions) {
@@ -141,21 +138,13 @@ export class Decoding {
     return end === -1 ? framed : framed.slice(0, Math.max(1, end));
   }
 
-  /** Undefined: the batch is too large or too new for the node, and the next one will differ. */
+  /** Undefined: the batch is too large for the node, and the next one will differ. */
   async #decodeBatch(batch: readonly Framed[]): Promise<readonly Parts[] | undefined> {
     const body = this.#bodyOf(batch);
     try {
       return await this.#ask(body);
     } catch (error) {
       if (!(error instanceof AyderError)) throw error;
-      if (
-        this.#sendsOrigins &&
-        error.status === BAD_REQUEST &&
-        /origin_topic/.test(error.message)
-      ) {
-        this.#sendsOrigins = false;
-        return undefined;
-      }
       const isSent = error.code === "limit_exceeded" && error.reply["limit"] === "memory_bytes";
       if (!isSent && error.status !== TOO_LARGE) throw error;
       const part = {
@@ -172,7 +161,7 @@ export class Decoding {
 
   #bodyOf(batch: readonly Framed[]): string {
     const head = JSON.stringify({ topic: this.#topic, context: this.#options.context });
-    const items = batch.map(({ bytes, origin }) => `{${bytes}${this.#sendsOrigins ? origin : ""}}`);
+    const items = batch.map(({ bytes, origin }) => `{${bytes}${origin}}`);
     return `${head.slice(0, -1)},"records":[${items}]}`;
   }
 

@@ -296,7 +296,6 @@ class Target {
       record.headers.length === 0 ? 0 : Buffer.byteLength(JSON.stringify(headersOf(record)));
     const bytes = record.value.length + (record.key?.length ?? 0) + headerBytes;
     const isPlain = bytes > BATCH_BYTES && fitsRequestHead(record);
-    // Nodes of older versions lack the route for encoded records, so it comes last.
     const isAlone = isPlain || bytes > JSON_RECORD_BYTES || record.headers.length > BATCH_HEADERS;
     const isFull =
       this.#batch.length === TRANSACTION_PARTS_MAX ||
@@ -410,7 +409,7 @@ const base64Of = ({ value, isNull }: StoredRecord): string | null =>
 const pairsOf = ({ headers }: StoredRecord): (readonly [string, string])[] =>
   headers.map(({ name, value }) => [decodeText(name), value ? decodeText(value) : ""]);
 
-/** The headers of a record as `headers`, which every version takes; as `header_list` if that would change or refuse them. */
+/** The headers of a record as `headers`; as `header_list` if that would change or refuse them. */
 function headersOf(record: StoredRecord): object {
   const pairs = pairsOf(record);
   const headers = Object.fromEntries(pairs);

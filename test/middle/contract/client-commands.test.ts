@@ -322,31 +322,6 @@ test("a queue's dead jobs are listed, retried and discarded, and the queue is em
   ]);
 }, 300_000);
 
-test.each([
-  [
-    "create t q --coalesce",
-    400,
-    "Parameter coalesce is true: it is not known",
-    "the setting coalesce",
-  ],
-  ["create t q --max-leased 2", 200, "", "the setting max_leased"],
-  ["discard t q --all", 400, "Parameter all is true: it is not known", "the emptying of a queue"],
-  ["retry t q", 404, "No route has the path", "the redrive of one queue"],
-])(
-  "queue %s names the feature that an older node lacks",
-  async (words, status, message, feature) => {
-    const error = status === 404 ? "route_not_found" : "invalid_parameter";
-    const reply = status === 200 ? { ok: true } : { ok: false, error, message };
-    await using older = Bun.serve({
-      hostname: "127.0.0.1",
-      port: 0,
-      fetch: () => Response.json(reply, { status }),
-    });
-    const { code, complaints } = await shell(older.url.origin, `ayder queue ${words}`);
-    expect([code, complaints]).toEqual([1, expect.stringContaining(`the node lacks ${feature}`)]);
-  },
-);
-
 test("statements print their rows as lines", async () => {
   await using node = await startNode({ dataDir: join(testDirectory(), "data") });
   const run = (script: string) => shell(node.url, script);

@@ -13,7 +13,6 @@ import {
   waitUntil,
 } from "../../support/process/node.ts";
 import { startRelay } from "../../support/process/relay.ts";
-import { RELEASES } from "../../support/process/releases.ts";
 import {
   append,
   framed,
@@ -231,10 +230,8 @@ test("an export has JSON where it can, and otherwise the bytes with the reason",
 
 test("a destination is not continued the other way, also where a partition was empty", async () => {
   const [plain, decoded] = [testDirectory(), testDirectory()];
-  const go = (to: string, more: string[], chosen = program) =>
-    runCommand([...exportOf(to, to === plain ? "p" : "d", node.url, "two"), ...more], {
-      program: chosen,
-    });
+  const go = (to: string, more: string[]) =>
+    runCommand([...exportOf(to, to === plain ? "p" : "d", node.url, "two"), ...more], {});
   await append(node.url, "two", [{ value: order("a") }], 2);
   expect([(await go(plain, [])).code, (await go(decoded, ["--decode"])).code]).toEqual([0, 0]);
   const body = order("b");
@@ -247,8 +244,6 @@ test("a destination is not continued the other way, also where a partition was e
 
   expect((await go(plain, ["--decode"])).err).toContain("was begun without --decode");
   expect((await go(decoded, [])).err).toContain("was begun with --decode");
-  for (const release of RELEASES.filter(({ version, isBuilt }) => version === "0.4.0" && isBuilt))
-    expect((await go(decoded, [], release.program)).err).toContain("Use an empty destination");
   expect(JSON.parse((await go(decoded, ["--decode"])).out).records).toBe(1);
   const offline = await runCommand(["export", "--data", plain, "--decode"]);
   expect([offline.code, offline.err]).toEqual([64, expect.stringContaining("with --data")]);

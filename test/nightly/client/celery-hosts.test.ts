@@ -1,4 +1,4 @@
-// Django's ORM beside Celery, with only the URL set: under each pool and web server of the manual, and beside the client of 0.7.0.
+// Django's ORM beside Celery, with only the URL set: under each pool and web server of the manual, and beside the previous client.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
@@ -14,6 +14,7 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 import { python } from "../../support/packages.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { startNode, waitUntil } from "../../support/process/node.ts";
+import { RELEASES } from "../../support/process/releases.ts";
 
 setDefaultTimeout(180_000);
 const [newest, oldest, servers] = await Promise.all([
@@ -71,20 +72,25 @@ for (const [age, packages] of Object.entries({ oldest, newest }))
       expect(await Promise.all(texts.map(get))).toEqual(texts.map((it) => `["${it}"]`));
     });
 
-test.if(isInstalled)("workers and senders of 0.7.0 share queues, chords and results", async () => {
-  await using node = await startNode({ dataDir: testDirectory() });
-  const [cwd, release] = [testDirectory(), testDirectory()];
-  await $`git archive e4632fea clients/python | tar -x -C ${release}`.cwd(join(PACKAGE, "../.."));
-  const current = blogOn(node, cwd, { PYTHONPATH: await pathWithWheel(cwd, newest) });
-  const old = blogOn(node, cwd, {
-    PYTHONPATH: await pathWithWheel(release, newest, join(release, "clients/python")),
-    TRANSPORT: "ayder.celery:Transport",
-  });
-  await current.run("migrate");
-  await using _old = old.start("-m celery -A blog worker -c 1 -l error -n old -Q old,both");
-  await using _new = current.start("-m celery -A blog worker -c 1 -l error -n new -Q new,both");
+test.if(isInstalled)(
+  "the previous workers and senders share queues, chords and results",
+  async () => {
+    await using node = await startNode({ dataDir: testDirectory() });
+    const [cwd, release] = [testDirectory(), testDirectory()];
+    await $`git archive ${RELEASES.at(-1).commit} clients/python | tar -x -C ${release}`.cwd(
+      join(PACKAGE, "../.."),
+    );
+    const current = blogOn(node, cwd, { PYTHONPATH: await pathWithWheel(cwd, newest) });
+    const old = blogOn(node, cwd, {
+      PYTHONPATH: await pathWithWheel(release, newest, join(release, "clients/python")),
+      TRANSPORT: "ayder.celery:Transport",
+    });
+    await current.run("migrate");
+    await using _old = old.start("-m celery -A blog worker -c 1 -l error -n old -Q old,both");
+    await using _new = current.start("-m celery -A blog worker -c 1 -l error -n new -Q new,both");
 
-  for (const sender of [old, current])
-    for (const queues of ["old new", "new old", `${"both ".repeat(30)}old new`])
-      expect(await sender.run(queues)).toBe(`${queues}\n`);
-});
+    for (const sender of [old, current])
+      for (const queues of ["old new", "new old", `${"both ".repeat(30)}old new`])
+        expect(await sender.run(queues)).toBe(`${queues}\n`);
+  },
+);

@@ -1,9 +1,9 @@
-// Tasks of each release, written and worked by its own clients, across the upgrade of its nodes.
+// Tasks that each release has stored, and the workers of the previous release across a rolling upgrade.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Kafka, logLevel, Partitioners } from "kafkajs";
-import { FEATURE, FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { isAvailable } from "../../support/available.ts";
 import { fillTasks, patientClient } from "../../support/console-data.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
@@ -17,7 +17,8 @@ import { metrics, readAll } from "../../support/process/node-client.ts";
 import { RELEASES } from "../../support/process/releases.ts";
 import { OLD_COMMIT, ON_NODE, onPython } from "../../support/workers/clients.ts";
 
-const WITH_TASKS = RELEASES.filter(({ featureLevel }) => featureLevel >= FEATURE.queueVerbs);
+/** Tasks came with 0.6.0. */
+const WITH_TASKS = RELEASES.filter(({ featureLevel }) => featureLevel >= 6);
 
 const installerOf =
   ({ commit }, language) =>
@@ -133,7 +134,7 @@ def book(n):
     tasks.current.txn.produce("booked", f"${name} {n}")`,
 });
 
-for (const release of WITH_TASKS)
+for (const release of RELEASES.slice(-1))
   test.if(release.isBuilt && isAvailable("AYDER_PYTHON", python !== ""))(
     `three nodes roll from ${release.version} while both protocols send tasks to old workers and a new one`,
     async () => {

@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { hasTools, isAvailable } from "../../support/available.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
-import { type Installation, OLD_COMMIT } from "../../support/workers/clients.ts";
+import { RELEASES } from "../../support/process/releases.ts";
+import type { Installation } from "../../support/workers/clients.ts";
 import { expectGivenBack, PATIENT, startWatched } from "../../support/workers/probes.ts";
 import { LANGUAGES, Scene, signalIfAlive } from "../../support/workers/scene.ts";
 
-/** Release 0.7.0, the first one with `ayder-worker`. */
-const FIRST_COMMAND_COMMIT = "e4632feadec203344d2b5169e967f33fd3312367";
+const PREVIOUS = RELEASES.at(-1);
 
 setDefaultTimeout(180_000);
 const HOUR_MS = 3_600_000;
@@ -20,8 +20,8 @@ const STALL_MS = 4000;
 const hasHistory =
   hasTools("git") &&
   isAvailable(
-    "a git checkout with release 0.6.0",
-    Bun.spawnSync(["git", "cat-file", "-e", OLD_COMMIT], { cwd: import.meta.dir }).success,
+    "a git checkout with the previous release",
+    Bun.spawnSync(["git", "cat-file", "-e", PREVIOUS.commit], { cwd: import.meta.dir }).success,
   );
 
 const { path, clean } = temporaryDirectory();
@@ -341,38 +341,32 @@ for (const { title, isThere, install } of LANGUAGES)
         );
     for (const [name, run] of Object.entries(CASES)) test(name, inScene(run));
 
-    for (const [version, installOld, options] of [
-      ["0.6.0", install.old, ""],
-      ["0.7.0", (folder) => install.released(folder, FIRST_COMMAND_COMMIT), "--processes 1"],
-    ] as const)
-      test.if(hasHistory)(
-        `a worker of ${version} shares a set, and takes over at a stop`,
-        async () => {
-          await using scene = new Scene(client, [node.url]);
-          const released = await installOld(join(path, `${version}-${title}`));
-          await using old = new Scene(released, [node.url], { SET: scene.set });
-          await scene.tasks.send("hold", { tag: "old" });
-          old.start(options);
-          await old.noted("begun", "old");
-          const handle = await scene.tasks.send("hold", { tag: "moved" });
-          const worker = scene.start("--processes 2 --stop-timeout 0.3");
-          await scene.noted("begun", "moved");
-          await scene.sendQuick("shared", 100);
-          old.touch("open-old");
-          await scene.stored("shared", 100);
+    test.if(hasHistory)(
+      `a worker of ${PREVIOUS.version} shares a set, and takes over at a stop`,
+      async () => {
+        await using scene = new Scene(client, [node.url]);
+        const released = await install.released(join(path, `previous-${title}`), PREVIOUS.commit);
+        await using old = new Scene(released, [node.url], { SET: scene.set });
+        await scene.tasks.send("hold", { tag: "old" });
+        old.start("--processes 1");
+        await old.noted("begun", "old");
+        const handle = await scene.tasks.send("hold", { tag: "moved" });
+        const worker = scene.start("--processes 2 --stop-timeout 0.3");
+        await scene.noted("begun", "moved");
+        await scene.sendQuick("shared", 100);
+        old.touch("open-old");
+        await scene.stored("shared", 100);
 
-          expect(await worker.stop()).toBe(0);
+        expect(await worker.stop()).toBe(0);
 
-          old.touch("open-moved");
-          expect(await handle.result()).toEqual({ é: ["moved", null] });
-          await scene.tasks
-            .define("quick", () => undefined)
-            .throttle("x", 10, { tag: "throttled" });
-          await old.stored("throttled");
-          expect(old.attempts("moved")).toEqual([1]);
-          expect([...old.attempts("shared"), ...scene.attempts("shared")]).toEqual(
-            Array(100).fill(1),
-          );
-        },
-      );
+        old.touch("open-moved");
+        expect(await handle.result()).toEqual({ é: ["moved", null] });
+        await scene.tasks.define("quick", () => undefined).throttle("x", 10, { tag: "throttled" });
+        await old.stored("throttled");
+        expect(old.attempts("moved")).toEqual([1]);
+        expect([...old.attempts("shared"), ...scene.attempts("shared")]).toEqual(
+          Array(100).fill(1),
+        );
+      },
+    );
   });

@@ -216,30 +216,28 @@ describe.if(hasPostgres())("the outbox", () => {
     },
   );
 
-  test.each(LANGUAGES)(
-    "%s's relay waits for its table and for 0.6.0, not for another schema",
-    async (driver) => {
-      await db.sql
-        .unsafe(`CREATE SCHEMA of_${driver}; SET search_path = of_${driver}, public`)
-        .simple();
-      await ayder.outbox.create(db.sql);
-      const call = (verb: string, key: string) =>
-        db.sql.unsafe(`SELECT pg_advisory_${verb}(hashtext('ayder_outbox')${key})`);
-      const table = ", 'ayder_outbox'::regclass::oid::int";
-      await call("lock", table);
-      await db.sql.unsafe("RESET search_path");
-      await using _ = start("relay", driver);
-      for (const key of [table, "", table]) {
-        await call("lock", key);
-        await insert("VALUES ('locks', null, '{}', '')");
-        await Bun.sleep(300);
-        expect(await count("ayder_outbox")).toBe(1);
-        await call("unlock", key);
-        await leaves(0);
-      }
-      await db.sql.unsafe("SELECT pg_advisory_unlock_all()");
-    },
-  );
+  test.each(LANGUAGES)("%s's relay waits for its table, not for another schema", async (driver) => {
+    await db.sql
+      .unsafe(`CREATE SCHEMA of_${driver}; SET search_path = of_${driver}, public`)
+      .simple();
+    await ayder.outbox.create(db.sql);
+    const call = (verb: string) =>
+      db.sql.unsafe(
+        `SELECT pg_advisory_${verb}(hashtext('ayder_outbox'), 'ayder_outbox'::regclass::oid::int)`,
+      );
+    await call("lock");
+    await db.sql.unsafe("RESET search_path");
+    await using _ = start("relay", driver);
+    for (let round = 0; round < 2; round++) {
+      await call("lock");
+      await insert("VALUES ('locks', null, '{}', '')");
+      await Bun.sleep(300);
+      expect(await count("ayder_outbox")).toBe(1);
+      await call("unlock");
+      await leaves(0);
+    }
+    await db.sql.unsafe("SELECT pg_advisory_unlock_all()");
+  });
 
   test("create needs no lock and no right if the table exists", async () => {
     await db.sql.unsafe("BEGIN; CREATE ROLE web; SET LOCAL ROLE web").simple();

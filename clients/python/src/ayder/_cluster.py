@@ -37,8 +37,6 @@ from ._runtime import Runtime, ends_within, in_thread, runtime
 P = ParamSpec("P")
 T = TypeVar("T")
 
-# A new cluster refuses its newer features until it has agreed on their level: about three seconds.
-FORMING_FAILURES_MAX = 20
 # How often a token function is asked while its token has expired.
 RENEWAL_SECONDS = 0.5
 WARNINGS_KEPT = 1000
@@ -227,7 +225,6 @@ class Cluster:
                 error.is_retriable
                 or (is_refused and not was_refused)
                 or (is_expired and monotonic() < fresh_end)
-                or (error.code == "upgrade_pending" and failures < FORMING_FAILURES_MAX)
                 or (error.code == "untrusted" and untrusted < len(self._nodes))
             )
             if not may_pass or (is_keys_full(error) and _is_optional.get()):
@@ -332,7 +329,7 @@ class Cluster:
         if (asked := asked_pause(error)) is not None:
             return asked
         # Other calls may have moved on already.
-        if error.code in ("overloaded", "upgrade_pending") or node != self._node:
+        if error.code == "overloaded" or node != self._node:
             return pause
         is_redirect = error.code == "redirect_to_leader"
         leader = str(error.reply.get("leader_url", "")) if is_redirect else ""

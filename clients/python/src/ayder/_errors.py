@@ -15,8 +15,8 @@ class AyderError(Exception):
     """A call has failed.
 
     `code` is one of the HTTP API, `unreachable` if no node has answered in time, `untrusted` if TLS
-    has failed, `bad_reply` if something else has answered, `unsupported` if the node is too old, or
-    `timed_out` at the end of a tail's or a watch's time. `status` is 0 without a reply.
+    has failed, `bad_reply` if something else has answered, or `timed_out` at the end of a tail's or
+    a watch's time. `status` is 0 without a reply.
     """
 
     def __init__(
@@ -58,10 +58,6 @@ def with_outcome(error: AyderError, may_be_stored: bool) -> AyderError:
     copy = AyderError(error.code, error.message, error.status, {**error.reply, "outcome": outcome})
     copy.__cause__ = error.__cause__
     return copy
-
-
-def unsupported(feature: str) -> AyderError:
-    return AyderError("unsupported", f"The node lacks {feature}: upgrade it from 0.5.0 or older")
 
 
 def is_transient(error: BaseException) -> bool:

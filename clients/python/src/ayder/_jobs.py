@@ -8,14 +8,12 @@ from dataclasses import dataclass
 from types import EllipsisType
 from typing import Literal
 
-from ._cluster import Cluster, group_path, one_call
-from ._errors import AyderError, unless, unsupported
+from ._cluster import Cluster, group_path
 from ._keys import pages
-from ._queues import describe, is_old, only
+from ._queues import only
 from ._records import Content, Key, Wire, bytes_of, given, text_of, time_of
 
 DISCARD_MAX = 10_000
-KEPT = "dead jobs without a dead-letter topic"
 
 Listed = Literal["ready", "leased", "delayed", "dead"]
 Dropped = Literal["waiting", "dead", "leased", "unsettled"]
@@ -78,10 +76,6 @@ async def jobs(
     order: Literal["offset", "newest"] | None = None,
 ) -> AsyncGenerator[list[JobInfo], None]:
     """Yields the jobs in one state, by partition and offset. `newest` is for dead ones."""
-    if state == "dead":
-        terms = await describe(cluster, topic, group)
-        if is_old(terms) and terms["dead_letter"] is None:
-            raise unsupported(KEPT)
     path, wanted = f"{group_path(topic, group)}/jobs", None if key is None else bytes_of(key)
     async for page in pages(cluster, path, state=state, key=wanted, order=order, encoding="b64"):
         yield [JobInfo(state, wire) for wire in page["jobs"]]
@@ -90,32 +84,13 @@ async def jobs(
 async def job(cluster: Cluster, topic: str, group: str, partition: int, offset: int) -> JobInfo:
     """Reads the state of one job. Raises `not_found` if nothing was written there yet."""
     path = f"{group_path(topic, group)}/jobs/{partition:d}/{offset:d}"
-    try:
-        wire = await cluster.get(path, encoding="b64")
-    except AyderError as error:
-        await _check_age(cluster, topic, group, error, "the state of one job")
-        raise
+    wire = await cluster.get(path, encoding="b64")
     return JobInfo(wire["state"], {"partition": partition, "offset": offset, **wire})
 
 
-async def _check_age(
-    cluster: Cluster, topic: str, group: str, error: AyderError, feature: str
-) -> None:
-    """An old node refuses what it does not know as a mistake of the caller."""
-    if error.status in (400, 404) and is_old(await describe(cluster, topic, group)):
-        raise unsupported(feature) from error
-
-
 async def _discard(cluster: Cluster, topic: str, group: str, body: Wire) -> Moved:
-    try:
-        # A second discard could drop jobs that were written after the first.
-        reply = await cluster.request("POST", f"{group_path(topic, group)}/discard", body)
-    except AyderError as error:
-        if "all" in body:
-            await _check_age(cluster, topic, group, error, "the emptying of a queue")
-        elif body["state"] in ("leased", "unsettled"):
-            await _check_age(cluster, topic, group, error, "the cancelling of running jobs")
-        raise
+    # A second discard could drop jobs that were written after the first.
+    reply = await cluster.request("POST", f"{group_path(topic, group)}/discard", body)
     return Moved(reply["discarded"], reply["leased"], reply["more"], reply.get("cancelled", 0))
 
 
@@ -162,7 +137,6 @@ async def empty(cluster: Cluster, topic: str, group: str, *, state: Dropped = "w
     return total
 
 
-@one_call
 async def redrive(
     cluster: Cluster,
     topic: str,
@@ -174,22 +148,7 @@ async def redrive(
     limit: int = 1000,
 ) -> Moved:
     """Gives a queue's dead jobs back to it: all, those of a key, or one."""
-    terms, place = await describe(cluster, topic, group), given(partition=partition, offset=offset)
-    body = {"limit": limit, **only(key), **place}
-
-    async def post(path: str, body: Wire) -> Moved:
-        reply = await cluster.request("POST", path, body, repeatable=True)
-        return Moved(reply["redriven"], reply["skipped"], reply["more"])
-
-    # The older route knows only dead letters, and only by their place in the dead-letter topic.
-    has_older = terms["dead_letter"] is not None and not place
-    if not is_old(terms):
-        with unless(*["upgrade_pending"] * has_older):
-            return await post(f"{group_path(topic, group)}/redrive", body)
-    if terms["dead_letter"] is None:
-        raise AyderError("invalid_parameter", unsupported(KEPT).message)
-    if place:
-        raise unsupported("the redrive of one job")
-    return await post(
-        "/broker/redrive", {"from": terms["dead_letter"], "topic": topic, "group": group, **body}
-    )
+    body = only(key) | given(partition=partition, offset=offset, limit=limit)
+    path = f"{group_path(topic, group)}/redrive"
+    reply = await cluster.request("POST", path, body, repeatable=True)
+    return Moved(reply["redriven"], reply["skipped"], reply["more"])

@@ -45,9 +45,8 @@ class Member:
         self._cluster, self._topic, self._group, self._session = cluster, topic, group, session
         self._path = group_path(topic, group)
         self._name = _new_name()
-        # Those of the last page, and until when its partitions are certainly this member's.
+        # That of the last page, and until when its partitions are certainly this member's.
         self._generation = 0
-        self._held: list[int] = []
         self._held_until = 0.0
 
     async def begin(self, to: object) -> None:
@@ -60,12 +59,9 @@ class Member:
         self, limit: int, paused: Iterable[int], wait: float, skips_deleted: bool
     ) -> Wire:
         """Joins the group, and reads a page of the partitions that it holds."""
-        # A new leader gives these to others only when their holder has said that it is done.
-        held = self._held if monotonic() < self._held_until else []
         query = query_of(
             member=self._name,
             session_ms=ms_of(self._session),
-            held=",".join(map(str, held)) or "none",
             paused=",".join(map(str, paused)) or None,
             limit=limit,
             wait_ms=ms_of(wait),
@@ -74,7 +70,7 @@ class Member:
         )
         path = self._path.replace("/groups/", "/consume/", 1) + query
         page: Wire = await self._cluster.send(Call("GET", path, wait=wait))
-        self._generation, self._held = page["generation"], page["partitions"]
+        self._generation = page["generation"]
         self._held_until = monotonic() + self._session
         return page
 

@@ -11,7 +11,7 @@ from types import EllipsisType
 from typing import TYPE_CHECKING, Literal, TypedDict
 
 from ._cluster import Cluster, group_path, one_call
-from ._errors import AyderError, unless, unsupported
+from ._errors import AyderError, unless
 from ._keys import pages
 from ._records import MILLISECOND, Duration, Key, Wire, field_of, ms_of, time_of
 from ._transaction import check_names
@@ -78,7 +78,7 @@ class QueueStatus:
     merged: int = 0
     forgotten: int = 0
     retained_bytes: int | None = None
-    """Estimated bytes that `retain` keeps on the disk beyond the retention. None up to 0.6.0."""
+    """Estimated bytes that `retain` keeps on the disk beyond the retention."""
     retaining_job: RetainingJob | None = None
     """The job that keeps most of them."""
 
@@ -106,26 +106,14 @@ async def describe(cluster: Cluster, topic: str, group: str) -> Wire:
     return wire
 
 
-def is_old(terms: Wire) -> bool:
-    """Whether a node of 0.5.0 or older has described this queue."""
-    return "coalesce" not in terms
-
-
 @one_call
 async def set_up(cluster: Cluster, topic: str, group: str, settings: Wire) -> Wire:
     """Creates a queue and its topic, or changes the given settings. Returns all settings."""
-    path, newer = group_path(topic, group), sorted(settings.keys() & {"coalesce", "max_leased"})
 
     async def send() -> Wire:
-        try:
-            terms: Wire = await cluster.request("PUT", path, settings, repeatable=True)
-        except AyderError as error:
-            if newer and error.code == "invalid_parameter" and "is not known" in error.message:
-                raise unsupported(f"the queue setting {newer[0]}") from error
-            raise
-        # Still older nodes ignore what they do not know.
-        if newer and is_old(terms):
-            raise unsupported(f"the queue setting {newer[0]}")
+        terms: Wire = await cluster.request(
+            "PUT", group_path(topic, group), settings, repeatable=True
+        )
         return terms
 
     with unless("topic_not_found"):
@@ -183,9 +171,9 @@ def _status_of(wire: Wire) -> QueueStatus:
         retain=wire["retain"],
         timeout=wire["timeout_ms"] and wire["timeout_ms"] * MILLISECOND,
         rate=rate and (rate["max"], rate["per_ms"] * MILLISECOND),
+        coalesce=wire["coalesce"],
+        max_leased=wire["max_leased"],
     )
-    if not is_old(wire):
-        settings["coalesce"], settings["max_leased"] = wire["coalesce"], wire["max_leased"]
     paused = [one["key"].encode() if "key" in one else b64decode(one["key_b64"]) for one in keys]
     counts = ("ready", "leased", "delayed", "dead", "lost", "waiting_workers", "trouble")
     more = (

@@ -93,7 +93,7 @@ async def cancel(
     wire = await cluster.request("DELETE", _path_of(topic, name), repeatable=True)
     if not wire["deleted"]:
         return "missing"
-    return "fired" if wire.get("fired", wire["last_ms"] is not None) else "cancelled"
+    return "fired" if wire["fired"] else "cancelled"
 
 
 async def delete(cluster: Cluster, topic: str, name: str) -> bool:

@@ -17,11 +17,11 @@ from typing import Any
 
 from . import _django
 from ._cluster import Call, Cluster
-from ._errors import AyderError, failure_of, is_transient, unsupported
+from ._errors import AyderError, failure_of, is_transient
 from ._job import RELEASE, Hold, Job, QueueTopics, Verdict, WorkOptions, weights_of
 from ._late import LateLeases
 from ._log import log
-from ._queues import describe, has_ready, is_old, open_queue, wire_settings
+from ._queues import describe, has_ready, open_queue, wire_settings
 from ._records import Wire, dumps, given, ms_of, seconds_of
 from ._runtime import unless_set, wait_for
 from ._service import Attempt, Handler, Unusable, Workforce, fatal_of, in_handler
@@ -98,7 +98,7 @@ class Working(Workforce):
         # time, and only once the node has confirmed that the worker holds no other.
         self._suspect: Hold | None = None
         self._unconfirmed: set[Hold] = set()
-        self._surplus_due = self._no_lease_until = self._wary_until = 0.0
+        self._surplus_due = self._wary_until = 0.0
         self._has_retried = False
         self._late = LateLeases(self._release_late)
         self._leasing: asyncio.Task[None] | None = None
@@ -155,8 +155,6 @@ class Working(Workforce):
             place = (self._cluster, topic, self._group)
             opening = open_queue(*place, self._settings) if self._may_create else describe(*place)
             terms.append(await opening)
-            if len(self._topics) > 1 and is_old(terms[-1]):
-                raise unsupported("one lease over several queues")
         return terms
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -217,7 +215,7 @@ class Working(Workforce):
         room = min(BATCH_MAX, free + self._ahead())
         # Failed jobs that wait for their request count too, or they could pile up without limit.
         may_lease = not (_is_busy(self._leasing) or is_ending) and len(self._others) < BATCH_MAX
-        may_lease &= not self._is_suspect_waiting() and self._stepped >= self._no_lease_until
+        may_lease &= not self._is_suspect_waiting()
         if may_lease and (room if self._acks else free) > 0:
             acks, self._acks = self._acks[:BATCH_MAX], self._acks[BATCH_MAX:]
             self._leasing = self._spawn(self._take(acks, room))
@@ -533,23 +531,11 @@ class Working(Workforce):
         try:
             reply = await self._post("settle", topic=topic, **lists)
         except AyderError as error:
-            # Nodes before 0.6.0 refuse a stack trace, and others may refuse its size.
+            # A node may refuse the size of a stack trace.
             if error.status in (400, 413):
                 traces = [(hold.verdict or RELEASE)[1].pop("stack_trace", "") for hold in ended]
                 if any(traces):
                     return await self._settle(topic, ended, due)
-            postponed = [hold for hold in ended if hold.is_postponed]
-            if postponed and error.code in ("invalid_parameter", "upgrade_pending"):
-                if any(it.attempt or it not in self._unconfirmed for it in postponed):
-                    self._fail(
-                        unsupported("release with a delay") if error.status == 400 else error
-                    )
-                # Such a node hands surplus suspects out again at once.
-                self._no_lease_until = monotonic() + PAUSE_SECONDS
-                for hold in postponed:
-                    hold.verdict = RELEASE
-                self._others += ended
-                return
             await self._failed(error)
             self._others += self._worth_another(ended, error)
             return

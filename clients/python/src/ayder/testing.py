@@ -101,9 +101,6 @@ class Node:
                 except (ValueError, TypeError):
                     fields = {}
                 event = fields.get("event")
-                # The binary may be older than this package.
-                if event == "unknown_variable" and fields.get("variable") in _DEFAULTS:
-                    continue
                 if event == "kafka_listening":
                     self.kafka = self.kafka or fields["advertised"]
                 elif event == "started" and not self._decided.is_set():

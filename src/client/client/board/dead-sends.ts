@@ -88,7 +88,6 @@ export class DeadSends {
   async #readPage(cursor: Cursor): Promise<boolean> {
     const from =
       cursor.offset === undefined ? { since_ms: this.#sinceMs } : { offset: cursor.offset };
-    // Nodes up to 0.8.0 ignore `only`, and send the values too.
     const query = queryOf({
       ...from,
       strict: 0,

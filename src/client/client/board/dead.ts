@@ -1,6 +1,5 @@
 // Runs dead tasks again, or discards them. Each action takes only what was shown: one letter, or those up to the last one counted.
 
-import { needing } from "../errors.ts";
 import { type Client, GROUP } from "../tasks/record.ts";
 import type { Counted } from "./causes.ts";
 import { DeadSends } from "./dead-sends.ts";
@@ -155,9 +154,7 @@ export async function discardDead(
       : [tasks];
   let count = 0;
   for (const which of requests) {
-    const reply = await cluster
-      .json<{ discarded: number }>(callOf("discard-dead", set, which))
-      .catch(needing("discarding dead tasks"));
+    const reply = await cluster.json<{ discarded: number }>(callOf("discard-dead", set, which));
     count += reply.discarded;
     onCount?.(count);
   }

@@ -5,7 +5,6 @@ import { groupPathOf } from "../paths.ts";
 import { type Client, GROUP, PRIORITIES } from "../tasks/record.ts";
 import { deleteKeys } from "../tasks/setup.ts";
 import type { OnCount } from "./dead.ts";
-import { searchTasks } from "./search.ts";
 
 const DISCARD_STEP = 10_000;
 
@@ -61,8 +60,6 @@ export async function emptySet(
 
 /** Counts what `tasks.empty` would drop. Tasks and debounces from later on stay. */
 export async function planEmptying(ayder: Client, set: string): Promise<Emptying> {
-  // An older leader would refuse only after the timers are gone.
-  await searchTasks(ayder, set, "running", {}, 1).next();
   const parts = await Promise.all(
     PRIORITIES.map(async (priority) => {
       const topic = `${set}.${priority}`;

@@ -1,6 +1,5 @@
 // Searches the tasks of a set in one state, in steps that tell how far they have got.
 
-import { AyderError, unless } from "../errors.ts";
 import { groupPathOf, queryOf } from "../paths.ts";
 import { type Client, GROUP, type Priority } from "../tasks/record.ts";
 import { pause } from "../waiting.ts";
@@ -82,25 +81,17 @@ export async function* stepsOf<Item = WireJob>(
   const beganMs = performance.now();
   for (let [after, searched] = [filter.after, 0]; ; ) {
     const [path, askedMs] = [searchPath(set, tab, { ...filter, after }, more()), performance.now()];
-    const page = await cluster
-      .json<
-        Progress & {
-          jobs?: Item[];
-          causes?: Item[];
-          next_after: string | null;
-          searched_to_ms?: number;
-        }
-      >({
-        path,
-        signal,
-      })
-      .catch(unless("route_not_found"));
-    if (page === undefined)
-      throw new AyderError(
-        "upgrade_pending",
-        "Searching tasks needs a leader with version 0.7.0 or later",
-        { status: 503 },
-      );
+    const page = await cluster.json<
+      Progress & {
+        jobs?: Item[];
+        causes?: Item[];
+        next_after: string | null;
+        searched_to_ms?: number;
+      }
+    >({
+      path,
+      signal,
+    });
     const tookMs = Math.min(BURST_MS, performance.now() - askedMs);
     [after, searched] = [page.next_after ?? undefined, searched + page.searched];
     yield {

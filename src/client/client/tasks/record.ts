@@ -60,7 +60,7 @@ export type Outcome = Partial<LastAttempt> &
       }
   );
 
-/** What an outcome says of the attempt that has led to it. Workers before 0.8.0 store none of it. */
+/** What an outcome says of the attempt that has led to it. An outcome that was stored before 0.8.0 has none of it. */
 export interface LastAttempt {
   readonly started_ms: number;
   readonly ended_ms: number;

@@ -28,10 +28,6 @@ const PAGE_MAX = 1000;
 const LISTED_DEFAULT = 100;
 const VALUE_CHARS_MAX = 60;
 
-/** The error for a node that is too old. */
-export const missingFeature = (outcome: string, feature: string): NodeUnavailable =>
-  new NodeUnavailable(`${outcome}: the node lacks ${feature}. Upgrade it beyond 0.5.0`, false);
-
 /** The status of a queue, to explain an outcome; undefined if the node does not give it. */
 async function statusOf(session: Session, path: string): Promise<Fields | undefined> {
   try {
@@ -42,25 +38,6 @@ async function statusOf(session: Session, path: string): Promise<Fields | undefi
     throw error;
   }
 }
-
-const isOfOlderNode = (status: Fields | undefined): boolean =>
-  status !== undefined && !("dead_kept" in status);
-
-/** How an older node refuses a field or a state that it does not know. */
-const UNKNOWN =
-  /^Parameter (?:all|coalesce|max_leased) .*: it is not known|must be one of waiting, dead$/;
-
-/** A plan that names its feature if an older node refuses it, whose own words would mislead. */
-export const needing = (feature: string, { request, run }: Plan): Plan => ({
-  request,
-  run: (session) =>
-    run(session).catch((cause: unknown) => {
-      const { error, message } = cause instanceof NodeUnavailable ? cause.refusal : ({} as Fields);
-      if (error === "route_not_found" || UNKNOWN.test(String(message)))
-        throw missingFeature(`Cannot ${request.act}`, feature);
-      throw cause;
-    }),
-});
 
 /** An option without effect usually gets only a note. But without one of these, a command would take other jobs than were meant. */
 function refuseOptions(
@@ -103,13 +80,6 @@ export function listJobs(given: Given<"queue">, queue: Queue): Plan {
         after = (page["next_after"] as string | null) ?? undefined;
       } while (after !== undefined && left > 0);
       if (after !== undefined) session.output.complain("There may be more jobs: raise --limit");
-      if (state !== "dead" || left < limit) return;
-      const status = await statusOf(session, queue.path);
-      if (isOfOlderNode(status) && status?.["dead_letter"] === null)
-        throw missingFeature(
-          `Cannot list the dead jobs of ${queue.what}`,
-          "dead jobs without a dead-letter topic",
-        );
     },
   };
 }
@@ -121,7 +91,7 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
     act: `show the job ${partition}:${offset} of ${queue.what}`,
     path: `${queue.path}/jobs/${partition}/${offset}`,
   };
-  return needing("the state of one job", {
+  return {
     request,
     run: async (session) => {
       const job: Fields = { partition, offset, ...(await sendForJson(session, request)) };
@@ -132,16 +102,16 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
           for (const line of `\n${text}`.split(/\r?\n/))
             session.output.print(line.replaceAll("\t", "    "));
     },
-  });
+  };
 }
 
-/** A table has the first line of each reason, and a column of tasks if a job has one. */
 /** The key or the value of a job as a table shows it. */
 function contentOf(job: Fields, name: "key" | "value"): unknown {
   const base64 = job[`${name}_b64`];
   return typeof base64 === "string" ? `(base64) ${base64}` : job[name];
 }
 
+/** A table has the first line of each reason, and a column of tasks if a job has one. */
 function printJobs(session: Session, jobs: readonly Fields[]): void {
   const start = (text: unknown): string => String(text ?? "-").slice(0, VALUE_CHARS_MAX);
   const taskOf = (job: Fields): unknown => (job["headers"] as Fields | undefined)?.["task"];
@@ -181,7 +151,7 @@ export function discard(given: Given<"queue">, queue: Queue): Plan {
     path: `${queue.path}/discard`,
     body: { state, key, ...placeOf("--job", job), ...(all && { all }), limit: CHANGED_MAX },
   } as const;
-  const plan: Plan = {
+  return {
     request,
     run: async (session) => {
       const replies = await untilNoMore(session, request);
@@ -196,8 +166,6 @@ export function discard(given: Given<"queue">, queue: Queue): Plan {
       printOutcome(session, sum, words.join(", "));
     },
   };
-  if (cancels) return needing("the cancelling of leased jobs", plan);
-  return all ? needing("the emptying of a queue", plan) : plan;
 }
 
 async function untilNoMore(
@@ -234,14 +202,14 @@ export function retry(given: Given<"queue">, queue: Queue): Plan {
     path: `${queue.path}/redrive`,
     body: { key, ...placeOf("--job", job), limit: CHANGED_MAX },
   } as const;
-  return needing("the redrive of one queue", {
+  return {
     request,
     run: async (session) => {
       // Jobs that die again meanwhile must not keep the command going.
       const status = await statusOf(session, queue.path);
       await sendBack(session, request, Number(status?.["dead"] ?? Infinity));
     },
-  });
+  };
 }
 
 /** The plan of `redrive`, which starts from a dead-letter topic. */
@@ -263,7 +231,7 @@ export function redrive(given: Given<"queue">): Plan {
       if (origin !== undefined) await noteMissingTopic(session, origin);
       if (group === undefined) return;
       const status = await statusOf(session, groupPath(topic, group));
-      if (Number(status?.["dead"]) > 0 && !isOfOlderNode(status))
+      if (Number(status?.["dead"]) > 0)
         session.output.complain(
           `redrive takes a dead-letter topic. For the dead jobs of this queue: ayder queue retry ${typedWord(topic)} ${typedWord(group)}`,
         );

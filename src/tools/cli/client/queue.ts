@@ -17,7 +17,7 @@ import {
   sendForJson,
 } from "./plan.ts";
 import { pusher } from "./push.ts";
-import { discard, listJobs, missingFeature, needing, redrive, retry } from "./queue-jobs.ts";
+import { discard, listJobs, redrive, retry } from "./queue-jobs.ts";
 import { runWorker } from "./worker.ts";
 
 /** Builds the request of `ayder queue`, and the function that runs the command. */
@@ -99,19 +99,13 @@ function create(
     }),
   };
   const put = { ...request, method: "PUT", body } as const;
-  const newer = ["coalesce", "max_leased"].filter((name) => name in body);
-  const feature = `the setting${newer.length > 1 ? "s" : ""} ${newer.join(" and ")}`;
-  const plan: Plan = {
+  return {
     request: put,
     run: async (session) => {
       const reply = await sendForJson(session, put);
-      // Some older nodes ignore the settings that they do not know.
-      if (newer.some((name) => !(name in reply)))
-        throw missingFeature("The queue has only its other settings", feature);
       printOutcome(session, reply, reply["created"] === true ? "Created" : "Changed");
     },
   };
-  return newer.length > 0 ? needing(feature, plan) : plan;
 }
 
 /** @param only The name of the queues to list; empty for all. */

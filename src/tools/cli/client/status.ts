@@ -16,7 +16,7 @@ export interface Member extends Fields {
   readonly connected: boolean;
   readonly lag_entries: number | null;
   readonly last_contact_ms: number | null;
-  /** Only a leader since version 0.6.0 tells these, of the other nodes. */
+  /** Only a leader tells these, of the other nodes. */
   readonly lag_bytes?: number;
   readonly sent_bytes?: number;
   readonly resyncing?: boolean;
@@ -84,7 +84,7 @@ export async function membershipOf(session: Session): Promise<Membership> {
   };
   const directly = (url: URL) => consult(new Connection({ ...access, urls: [url] }), "", 1);
   await consult(connection, "?leader=1", connection.promptly.attemptsMax);
-  // Version 0.5.0 ignores that parameter, and a node that was removed knows no leader.
+  // A node that was removed knows no leader.
   for (const url of access.urls) if (best.leader_id === null) await directly(url);
   const url = URL.parse(leaderIn(best)?.http_addr ?? "");
   // The token must not leave TLS.

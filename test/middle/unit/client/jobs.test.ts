@@ -1,4 +1,4 @@
-// Dead, expired, postponed and cancelled jobs, priorities, and what the client says to a node that lacks them.
+// Dead, expired, postponed and cancelled jobs, and priorities.
 
 import { expect, spyOn, test } from "bun:test";
 import { Ayder, type AyderOptions, type Job } from "../../../../src/client/client/mod.ts";
@@ -7,8 +7,8 @@ import { startHttpNode } from "../../../support/sim/http-node.ts";
 
 const DRAIN = { untilEmpty: true, onError: () => undefined };
 
-async function started(options: AyderOptions = {}, settings = {}, featureLevelMax?: number) {
-  const node = await startHttpNode(settings, undefined, undefined, { featureLevelMax });
+async function started(options: AyderOptions = {}, settings = {}) {
+  const node = await startHttpNode(settings);
   const ayder = new Ayder({ nodes: [node.url], silenceMs: 60_000, ...options });
   const fill = (topic: string, count: number) =>
     Promise.all(Array.from({ length: count }, (_, i) => ayder.produce(topic, i, { partition: 0 })));
@@ -63,17 +63,10 @@ test("a dead job is listed with its stack trace and causes, and is redriven by i
   expect((await queues.job("in", "w", 0, 0)).state).toBe("settled");
 });
 
-const withoutStackTraces: AyderOptions["fetch"] = async (url, init) => {
-  if (!String(init.body).includes('"stack_trace"')) return fetch(url, init);
-  const message = "Parameter retry.0.stack_trace is x: it is not known";
-  return Response.json({ ok: false, error: "invalid_parameter", message }, { status: 400 });
-};
-
 test.each([
   ["with its stack trace apart", { kept: 4000 }],
   ["without a stack trace that its topic has no room for", { bytesMax: 1000 }],
   ["with the ends of a stack trace that no URL could pass on", { line: "ошибка\n", kept: 1000 }],
-  ["without a stack trace below level 6", { level: 5 }],
   [
     "with a short stack trace beside large headers",
     { headers: { wide: "x".repeat(9000) }, kept: 1000 },
@@ -83,9 +76,8 @@ test.each([
     "on a node that takes only small requests",
     { settings: { RF_BODY_BYTES_MAX: "4096", RF_RECORD_BYTES_MAX: "4096" } },
   ],
-  ["on a node that refuses stack traces", { options: { fetch: withoutStackTraces } }],
 ])("a dead letter is written %s, and its job comes back as it was", async (_, day) => {
-  await using world = await started(day.options, day.settings, day.level);
+  await using world = await started({}, day.settings);
   const { ayder, queues } = world;
   const body = { name: "dead", settings: { "max.message.bytes": day.bytesMax } };
   await ayder.cluster.json({ path: "/broker/topics", body });
@@ -373,59 +365,6 @@ test("a signal ends a tail and a watch that wait", async () => {
     { done: true },
     { done: true },
   ]);
-});
-
-/** How release 0.5.0 refuses what it lacks, by a pattern of the URL and the body. */
-const OLD_REFUSALS: readonly (readonly [RegExp, string, string])[] = [
-  [/"coalesce"/, "invalid_parameter", "Parameter coalesce is true: it is not known"],
-  [/"all"/, "invalid_parameter", "Parameter all is true: it is not known"],
-  [
-    /"unsettled"/,
-    "invalid_parameter",
-    "Parameter state is unsettled: it must be one of waiting, dead",
-  ],
-  [/"queues"/, "invalid_parameter", "Parameter queues is []: it is not known"],
-  [/"release":\[\{/, "invalid_parameter", "Parameter release.0 is {}: it must be a text"],
-  [/jobs\/0\/0/, "route_not_found", "No route has the path"],
-];
-
-test("an older node is told from bad input, and the missing feature is named", async () => {
-  await using world = await started({
-    fetch: async (url, init) => {
-      const [, error, message] = OLD_REFUSALS.find(([asked]) => asked.test(url + init.body)) ?? [];
-      if (error) return Response.json({ ok: false, error, message }, { status: 400 });
-      const reply = await fetch(url, init);
-      return new Response((await reply.text()).replace(/"dead_kept":\d+,/, ""), reply);
-    },
-  });
-  const { ayder, queues } = world;
-  await queues.put("in", "w", { deadLetter: null });
-  await world.fill("in", 1);
-  const featureOf = (call: Promise<unknown>) =>
-    call.catch((error) => error.reply.feature ?? error.code);
-
-  expect([
-    await featureOf(queues.put("in", "w", { coalesce: true })),
-    await featureOf(queues.put("in", "w", { maxLeased: 0 })),
-    await featureOf(queues.empty("in", "w")),
-    await featureOf(queues.cancel("in", "w", { key: "k" })),
-    await featureOf(queues.job("in", "w", 0, 0)),
-    await featureOf(queues.redrive("in", "w")),
-    await featureOf(queues.jobs("in", "w", { state: "dead" }).next()),
-    await featureOf(ayder.work(["in", "other"], "w", () => undefined).done),
-    await featureOf(ayder.work("in", "w", (job) => job.release({ delayMs: 1 })).done),
-  ]).toEqual([
-    "the queue setting coalesce",
-    "invalid_parameter",
-    "queues.empty",
-    "queues.cancel",
-    "queues.job",
-    "dead jobs without a dead-letter topic",
-    "dead jobs without a dead-letter topic",
-    "work with several topics",
-    "release with delayMs",
-  ]);
-  expect(await queues.get("in", "w")).toMatchObject({ ready: 1, leased: 0 });
 });
 
 test("an expired job holds up no other worker of its process", async () => {

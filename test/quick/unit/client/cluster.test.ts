@@ -91,15 +91,6 @@ test("a refusal is thrown with the API's code and members, and is not repeated",
   expect(asked).toEqual(["a"]);
 });
 
-test("a new cluster gets a moment to agree on its features", async () => {
-  let calls = 0;
-  const forming: Node = (init) => (++calls < 3 ? refusing(409, "upgrade_pending") : ok)(init);
-  const { asked, write } = clusterOf({ a: forming });
-
-  expect(await write()).toEqual({ ok: true });
-  expect(asked).toEqual(["a", "a", "a"]);
-});
-
 test("a leader that only the nodes can reach gets the request through one of them", async () => {
   const follower: Node = (init) =>
     (new Headers(init.headers).has("ayder-forward") ? ok : redirecting("http://inside"))(init);

@@ -44,11 +44,9 @@ LOOK = f"""SELECT id::text, (SELECT id::text FROM ({FREE} LIMIT 1) one) AS free,
   (CASE WHEN substr(uuid::text, 15, 1) = '7' THEN extract(epoch FROM clock_timestamp()) * 1000
     - ('x' || left(replace(uuid::text, '-', ''), 12))::bit(48)::bigint ELSE 0 END)::text AS age
   FROM ayder_outbox ORDER BY ayder_outbox.id LIMIT 1"""
-# Each table has its lock. The shared one keeps out relays of 0.6.0, which take it exclusively.
-# The time limit frees the locks of a relay whose machine has vanished.
+# Each table has its lock. The time limit frees that of a relay whose machine has vanished.
 LOCK = """SELECT 1, set_config('idle_in_transaction_session_timeout', %s, true)
-  WHERE pg_try_advisory_xact_lock_shared(hashtext('ayder_outbox'))
-    AND pg_try_advisory_xact_lock(hashtext('ayder_outbox'), 'ayder_outbox'::regclass::oid::int)"""
+  WHERE pg_try_advisory_xact_lock(hashtext('ayder_outbox'), 'ayder_outbox'::regclass::oid::int)"""
 # At most 500 rows, and no further row after 4 MiB.
 TAKE = f"""SELECT id::text, version, uuid::text, topic, key, headers, value FROM (
   SELECT *, sum(octet_length(value)) OVER (ORDER BY id) - octet_length(value) AS before

@@ -7,7 +7,6 @@ from itertools import groupby
 from typing import NamedTuple
 
 from .. import _topics
-from .._errors import AyderError
 from .._records import Wire, given
 from . import board
 from .board import TaskChoice
@@ -15,7 +14,6 @@ from .definition import GROUP, Place
 from .space import Space
 
 STEP = 1000
-# Nodes up to 0.8.0 ignore `only`, and send the values too.
 KEYS_PAGE: Wire = {"only": "keys", "limit": STEP, "consistency": "linearizable"}
 
 
@@ -109,12 +107,7 @@ def _chosen(space: Space, choice: TaskChoice, letters: list[Letter], is_first: b
 
 async def _post(space: Space, verb: str, which: Wire) -> int:
     body = {"from": f"{space.name}.dead", "group": GROUP, "limit": STEP, **which}
-    try:
-        reply = await space.cluster.request("POST", f"/broker/{verb}", body, repeatable=True)
-    except AyderError as error:
-        if error.code != "route_not_found":
-            raise
-        raise AyderError("unsupported", "Discarding dead tasks needs nodes of 0.8.0") from error
+    reply = await space.cluster.request("POST", f"/broker/{verb}", body, repeatable=True)
     if reply.get("skipped"):
         space.cluster.warn(
             f"Dead tasks of {space.name} were left out, because this user's rights exclude their "

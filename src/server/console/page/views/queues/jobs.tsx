@@ -61,12 +61,12 @@ export const timeOf = (timeMs: number | null | undefined): VNode =>
     <span class="quiet">–</span>
   );
 
-/** Letters take the route that also works during an upgrade. */
-function redrive(queue: QueueInfo, hasLetters: boolean, which: object): Call {
+/** Retries one job. The place of its letter spares the node a search. */
+function redriveOne(queue: QueueInfo, { letter, partition, offset }: Job): Call {
   const { dead_letter: from, topic, group } = queue;
-  return hasLetters
-    ? withJson("/broker/redrive", { from, topic, group, ...which })
-    : withJson(`${groupPath(queue)}/redrive`, which);
+  return letter === undefined
+    ? withJson(`${groupPath(queue)}/redrive`, { partition, offset })
+    : withJson("/broker/redrive", { from, topic, group, ...letter });
 }
 
 function retried({ redriven, skipped, more }: Fields): string {
@@ -214,13 +214,7 @@ function columnsOf(
     isDead && {
       label: "Actions",
       kind: "actions",
-      cell: ({ letter, partition, offset }) => (
-        <Retry
-          queue={queue}
-          label="Retry"
-          call={() => redrive(queue, letter !== undefined, letter ?? { partition, offset })}
-        />
-      ),
+      cell: (job) => <Retry queue={queue} label="Retry" call={() => redriveOne(queue, job)} />,
     },
   ];
   return columns.filter((column) => column !== false);
@@ -274,9 +268,7 @@ const RetryAll = ({
     label={only === undefined ? "Retry all" : "Retry key"}
     isPrimary
     warning={`Workers get the dead jobs of ${only === undefined ? named(queue.group) : `the key ${named(only)}`} again, up to ${whole(JOBS_MAX)} at a time. Each starts at its first attempt.`}
-    call={() =>
-      redrive(queue, queue.dead_letter !== null && !queue.dead_kept, { key: only, limit: JOBS_MAX })
-    }
+    call={() => withJson(`${groupPath(queue)}/redrive`, { key: only, limit: JOBS_MAX })}
   />
 );
 

@@ -53,29 +53,9 @@ function lossesOf(
   return losses.filter(Boolean).join(" ") || undefined;
 }
 
-/** The settings that a cluster has only after its upgrade. They are sent if they change, so that all others can be saved before. */
-function newerOf(queue: Fields, { coalesce, header, leased }: Values): object {
-  // A form without the field must leave the setting as it is.
-  const before = queue.coalesce_header ?? null;
-  const after = header === undefined ? before : header.trim() || null;
-  const [merges, most] = [coalesce === "true", leased ? Number(leased) : null];
-  return {
-    ...(merges !== (queue.coalesce ?? false) && { coalesce: merges }),
-    ...(after !== before && { coalesce_header: after }),
-    ...(most !== (queue.max_leased ?? null) && { max_leased: most }),
-  };
-}
-
-/** Throws if an older leader has ignored a setting. */
-function checkEcho(reply: Fields, values: Values): void {
-  const ignored = Object.keys(newerOf({}, values)).filter((name) => !(name in reply));
-  if (ignored.length > 0)
-    throw new Error(`Saved without ${ignored.join(" and ")}: the leader needs an upgrade`);
-}
-
 /** Other empty fields are left to the node, which keeps their values or takes its defaults. */
 function setCall(queue: GroupName & Fields, values: Values): Call {
-  const { lease, attempts, backoff, retain, order, from } = values;
+  const { lease, attempts, backoff, retain, order, from, coalesce, header, leased } = values;
   const letters = values["letters"]?.trim() || null;
   const body = {
     mode: "queue",
@@ -86,7 +66,10 @@ function setCall(queue: GroupName & Fields, values: Values): Call {
     ...(letters !== (queue.dead_letter ?? null) && { dead_letter: letters }),
     ...(retain && retain !== String(queue.retain) && { retain: retain === "true" }),
     ...limitsOf(values),
-    ...newerOf(queue, values),
+    coalesce: coalesce === "true",
+    // A form without the field must leave the setting as it is.
+    ...(header !== undefined && { coalesce_header: header.trim() || null }),
+    max_leased: leased ? Number(leased) : null,
     order,
     from,
   };
@@ -167,10 +150,7 @@ export const Settings = ({ queue }: { readonly queue: Fields }): VNode => (
       needs="admin"
       warning={(values) => lossesOf(queue, values)}
       call={(values) => setCall(queue, values)}
-      done={(reply, values) => {
-        checkEcho(reply, values);
-        return "The settings are saved";
-      }}
+      done={() => "The settings are saved"}
     >
       <SettingFields queue={queue} />
       <Field
@@ -216,7 +196,6 @@ export const NewQueue = (): VNode => (
     isPrimary
     call={(values) => setCall(nameOf(values), values)}
     done={(reply, values) => {
-      checkEcho(reply, values);
       go(["queues", nameOf(values).topic, nameOf(values).group]);
       return reply.created
         ? "The queue is created"

@@ -96,8 +96,6 @@ export interface Config {
   readonly keyBytesMax: number;
   readonly scheduleBytesMax: number;
   readonly createsTopics: boolean;
-  /** The release whose behaviour the node keeps where later ones contradict it. */
-  readonly compat: "0.2" | undefined;
   /** The highest feature level to which this node lets the log be upgraded. The level determines which commands the log may contain. */
   readonly featureLevelMax: number;
   readonly rocket: {
@@ -221,7 +219,6 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     keyBytesMax,
     scheduleBytesMax: settings.RF_SCHEDULE_BYTES,
     createsTopics: settings.RF_AUTO_CREATE_TOPICS,
-    compat: settings.RF_COMPAT,
     featureLevelMax: settings.RF_FEATURE_LEVEL_MAX ?? FEATURE_LEVEL,
     rocket: {
       defaultMode: settings.RF_ROCKET ? "rocket" : "sealed",

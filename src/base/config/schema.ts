@@ -267,10 +267,6 @@ export const ConfigSchema = v.object({
     true,
     "`1`: producing to a topic that does not exist creates it with 8 partitions, unless the request is invalid for another reason. Setting a retention rule for such a topic creates it, too. `0`: the node refuses both with `topic_not_found`.",
   ),
-  RF_COMPAT: optionalWord(
-    ["0.2"],
-    "`0.2`, for programs that were written for that version: writes of records and keys ignore the header `Idempotency-Key`, and lines of CSV end in LF. Set it on all nodes, because the leader decides on a forwarded write.",
-  ),
   RF_TLS_CERT: optionalPath("Certificate chain for HTTPS, PEM. Needs RF_TLS_KEY."),
   RF_TLS_KEY: optionalPath(
     "Private key of the HTTPS certificate, PEM, without a passphrase. Needs RF_TLS_CERT.",

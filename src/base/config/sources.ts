@@ -3,7 +3,7 @@
 import { nearestOf } from "../lib/nearest.ts";
 import { bareValue, UNICODE } from "../lib/user-text.ts";
 import { parseAddress } from "./fields.ts";
-import type { ConfigNotice, Findings } from "./findings.ts";
+import type { ConfigNotice, ConfigProblem, Findings } from "./findings.ts";
 import { ConfigSchema, VARIABLES, type Variable } from "./schema.ts";
 import { meantValue, strayNotices } from "./stray-text.ts";
 import { TABLE_VARIABLES } from "./tables.ts";
@@ -23,6 +23,14 @@ const FLAGS: Readonly<Record<string, Variable>> = {
 const IGNORED_FLAGS: Readonly<Record<string, string>> = {
   "--workers": "One thread serves all connections",
   "--aof": "The log is always written and synced before a reply",
+};
+
+/** Refused instead of ignored: without it, a repeated `Idempotency-Key` drops a write that used to be stored. */
+const COMPAT_REMOVED: ConfigProblem = {
+  variable: "RF_COMPAT",
+  value: "",
+  range:
+    "removed, because it no longer exists. First make your programs send a new Idempotency-Key header with each write, or none, and accept CRLF at the end of CSV lines",
 };
 
 /** A TOML table as a text. A node that was started with a table as `data_dir` may have its data in a directory of this name. */
@@ -160,6 +168,10 @@ function readToml(path: string, { readFile, exists }: ConfigInput, found: Source
     const upper = key.toUpperCase();
     const variable = upper === "PORT" || upper.startsWith("RF_") ? upper : `RF_${upper}`;
     const isTable = [value].flat().some((one) => String(one) === TABLE_TEXT);
+    if (variable === COMPAT_REMOVED.variable) {
+      found.problems.push(COMPAT_REMOVED);
+      continue;
+    }
     if (!isVariable(variable)) {
       const section = `The node ignores the section [${key}] of ${path}: settings stand at the top of the file, outside sections`;
       found.notices.push(unknown(key, variable, path, isTable ? section : undefined));
@@ -191,7 +203,9 @@ function readEnvironment(env: ConfigInput["env"], found: Sources): Values {
     // A misspelt name is reported and not obeyed: it could move a running node to another data directory.
     const meant = name.replace(/^\W*(export\s+)?/, "").trim();
     if (isVariable(name)) values[name] = value;
-    else if (meant !== name && isVariable(meant)) {
+    else if (name === COMPAT_REMOVED.variable) {
+      if (bareValue(value) !== "") found.problems.push(COMPAT_REMOVED);
+    } else if (meant !== name && isVariable(meant)) {
       const message = `The node ignores ${meant} in environment, because its name has a byte order mark, a space or other characters around it`;
       found.notices.push(unknown(name, meant, "environment", message));
     } else if (name.startsWith("RF_") || (/^rf_/i.test(name) && isVariable(name.toUpperCase())))

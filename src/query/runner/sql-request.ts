@@ -13,8 +13,6 @@ export interface SqlRequest {
   readonly form: ReplyForm;
   /** Set if CSV has the exact texts, even those that a spreadsheet would run. */
   readonly keepsFormulas?: boolean;
-  /** Set if lines of CSV end in LF instead of CRLF. */
-  readonly hasBareLineFeeds?: boolean;
   /** Maximum bytes of memory that the tables of the SQL statement may take. */
   readonly tableBytesMax: number;
 }

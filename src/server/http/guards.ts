@@ -1,6 +1,6 @@
 // Reads the idempotency key in the header of a request.
 
-import { type Config, limits } from "../../base/config/mod.ts";
+import { limits } from "../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { invalidParameter } from "../../base/model/invalid-parameter.ts";
@@ -14,13 +14,12 @@ export const IDEMPOTENCY_HEADER = {
   schema: { type: "string" },
 } as const;
 
-/** Like `idempotencyHeaderOf`, for a write of records or keys. Services pass their callers' headers on, so a topic that cannot deduplicate ignores it. */
+/** Like `idempotencyHeaderOf`, for a write to a topic. Services pass their callers' headers on, so a topic that cannot deduplicate ignores it. */
 export const heededKeyOf = (
   headers: Headers,
-  { compat }: Pick<Config, "compat">,
-  topic?: Pick<Topic, "mode">,
+  topic: Pick<Topic, "mode"> | undefined,
 ): Result<Uint8Array | undefined, Refusal> =>
-  compat === "0.2" || topic?.mode === "rocket" ? succeed(undefined) : idempotencyHeaderOf(headers);
+  topic?.mode === "rocket" ? succeed(undefined) : idempotencyHeaderOf(headers);
 
 /** The bytes of a request's `Idempotency-Key`, without the quotes that a structured field has; undefined if it has none. */
 export function idempotencyHeaderOf(headers: Headers): Result<Uint8Array | undefined, Refusal> {

@@ -52,19 +52,14 @@ export function distinctNames(names: readonly string[]): readonly string[] {
 
 /** Creates the writer of SQL result rows for an output format. @param names The unique names of the columns. */
 export function rowWriter(
-  {
-    form,
-    keepsFormulas,
-    hasBareLineFeeds,
-  }: Pick<SqlRequest, "form" | "keepsFormulas" | "hasBareLineFeeds">,
+  { form, keepsFormulas }: Pick<SqlRequest, "form" | "keepsFormulas">,
   names: readonly string[],
 ): RowWriter {
   const columns = JSON.stringify(names);
   if (form === "csv") {
     const fieldOf = keepsFormulas ? csvOf : (cell: Cell): string => csvOf(guarded(cell));
     // RFC 4180 §2 ends lines with CRLF. A single null gets quotes, because readers skip empty lines.
-    const end = hasBareLineFeeds ? "\n" : "\r\n";
-    const line = (cells: readonly Cell[]): string => (cells.map(fieldOf).join(",") || '""') + end;
+    const line = (cells: readonly Cell[]): string => `${cells.map(fieldOf).join(",") || '""'}\r\n`;
     return { beginning: line(names), row: line, ending: () => "" };
   }
   if (form === "json")

@@ -133,7 +133,7 @@ async function receive(
   const said = query.value;
   const key = said.idempotency_key
     ? succeed(said.idempotency_key)
-    : heededKeyOf(request.headers, config, services.broker.topic(name));
+    : heededKeyOf(request.headers, services.broker.topic(name));
   if (!key.ok) return key;
   return succeed({
     ...form,

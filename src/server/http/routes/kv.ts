@@ -8,7 +8,7 @@ import type { KvWrite } from "../../../base/model/kv.ts";
 import type { KeyEntry } from "../../../engine/broker/mod.ts";
 import { LARGE_BYTES } from "../../serving/mod.ts";
 import { asStep, guarded } from "../guarded.ts";
-import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
+import { IDEMPOTENCY_HEADER, idempotencyHeaderOf } from "../guards.ts";
 import { keyAddressOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import {
@@ -228,9 +228,7 @@ class KeyWriter implements WriteHandler {
         invalidParameter("add", by ?? "", "must be a whole number, and excludes a body and renew"),
       );
     const named =
-      isRenewal || idempotencyKey
-        ? succeed(idempotencyKey)
-        : heededKeyOf(headers, this.#services.config);
+      isRenewal || idempotencyKey ? succeed(idempotencyKey) : idempotencyHeaderOf(headers);
     if (!named.ok) return named;
     const { timing = false, timeout_ms: timeoutMs } = query.value;
     const write = {

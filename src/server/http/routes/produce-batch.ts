@@ -66,7 +66,7 @@ class BatchHandler implements WriteHandler {
     if (invalid !== undefined) return invalid;
     const key = query.idempotencyKey
       ? succeed(query.idempotencyKey)
-      : heededKeyOf(request.headers, config, broker.topic(name));
+      : heededKeyOf(request.headers, broker.topic(name));
     if (!key.ok) return key.error;
     query.idempotencyKey = key.value;
     const read = this.#read(request, body);

@@ -70,7 +70,7 @@ function take(
   if (!query.ok) return query.error;
   const { topic: name = "" } = params;
   const topic = writableTopic(broker, name);
-  const named = heededKeyOf(request.headers, config, topic);
+  const named = heededKeyOf(request.headers, topic);
   if (!named.ok) return named.error;
   const record = recordIn(body);
   if (record === undefined) return INVALID;

@@ -123,7 +123,7 @@ class ProduceHandler implements WriteHandler {
     const hasKeyHeader =
       hasOthers && query.idempotencyKey === undefined && request.headers.has("idempotency-key");
     if (hasKeyHeader) {
-      const key = heededKeyOf(request.headers, config, topic);
+      const key = heededKeyOf(request.headers, topic);
       if (!key.ok) return key.error;
       query.idempotencyKey = key.value;
     }

@@ -70,7 +70,6 @@ function runSql(
     params: (query.params ?? []) as (string | number | null)[],
     form,
     keepsFormulas,
-    hasBareLineFeeds: services.config.compat === "0.2",
     tableBytesMax: Math.floor(services.config.queryBytesMax * TABLE_MEMORY_SHARE),
   } as const;
   return answerByProcess(services, call, {

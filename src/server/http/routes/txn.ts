@@ -25,7 +25,7 @@ import {
 import { BAD_VALUE, contentOf, failedPart, recordOf } from "../body/record-parts.ts";
 import { clockWarnings, scheduleChangesOf, timerWarnings } from "../body/schedule-parts.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
-import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
+import { IDEMPOTENCY_HEADER, idempotencyHeaderOf } from "../guards.ts";
 import { isKey } from "../key-path.ts";
 import { HEADERS_RULE } from "../record-headers.ts";
 import { noteRecords } from "../refused-writes.ts";
@@ -77,7 +77,7 @@ class Transactor implements WriteHandler {
     const { broker, config, waiters, memoryGate } = this.#services;
     const query = checkQuery(TransactionQuery, request.url);
     if (!query.ok) return query.error;
-    const named = heededKeyOf(request.headers, config);
+    const named = idempotencyHeaderOf(request.headers);
     if (!named.ok) return named.error;
     const read = this.#read(request, body);
     if (read === undefined) {

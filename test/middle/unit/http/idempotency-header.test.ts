@@ -1,4 +1,4 @@
-// The header `Idempotency-Key` and the line ends of CSV, by default and with `RF_COMPAT=0.2`.
+// The header `Idempotency-Key` where it cannot deduplicate, and repeats that differ.
 
 import { describe, expect, test } from "bun:test";
 import { ContractClient } from "../../../suites/http/client.ts";
@@ -30,20 +30,6 @@ async function start(settings: Record<string, string>, mode = "sealed") {
 }
 
 describe.each(["0", "2"])("with %s HTTP threads", (RF_HTTP_THREADS) => {
-  test("RF_COMPAT=0.2 ignores the header but not the parameter, and ends lines with LF", async () => {
-    await using node = await start({ RF_HTTP_THREADS, RF_COMPAT: "0.2" });
-    const { client } = node;
-
-    for (const value of ["placed", "paid"]) {
-      for (const [path, bodyOf] of WRITES) await client.post(path, bodyOf(value), KEYED);
-      await client.post("/broker/txn", { produce: [{ topic: "t", value }] }, KEYED);
-      expect((await client.post("/kv/n/k", value, KEYED)).status).toBe(200);
-      await client.post("/broker/topics/t/produce?idempotency_key=once", value);
-    }
-
-    expect([await node.count(), await node.csv()]).toEqual([9, "n\n3\n"]);
-  });
-
   test("a rocket topic ignores the header, and refuses the parameter", async () => {
     await using node = await start({ RF_HTTP_THREADS }, "rocket");
 

@@ -2,7 +2,7 @@
 
 import { anchor } from "./anchor.ts";
 import { manualFile } from "./files.ts";
-import { MANUAL, MOVED_SECTIONS, type Page } from "./pages.ts";
+import { MANUAL, type Page } from "./pages.ts";
 import { search } from "./search.ts";
 
 /** Alternative paths of documentation pages. The published example of an error reply links to such a path. */
@@ -101,7 +101,7 @@ function render(at: Page): string {
     });
   const next = MANUAL[MANUAL.indexOf(at) + 1];
   const end = next === undefined ? "" : `<p>Next page: ${linkTo(next)}</p>`;
-  return layout(at.title, content + referenceLinks(at) + end + movedLinks(at), { at, parts });
+  return layout(at.title, content + referenceLinks(at) + end, { at, parts });
 }
 
 /** Links to the sections of a guide's reference page. */
@@ -113,16 +113,6 @@ function referenceLinks({ reference }: Page): string {
     ([, text = ""]) => `<a href="/docs/${specified.path}#${anchor(text)}">${text}</a>`,
   );
   return `<p class="reference">${quote(specified.title)}: ${links.join(" ")}</p>`;
-}
-
-/**
- * One link for each former anchor of a page. The server never sees an anchor, so it cannot redirect: the page's script
- * follows the link, and without scripts the style sheet shows it.
- */
-function movedLinks({ path }: Page): string {
-  return Object.entries(MOVED_SECTIONS[path] ?? {})
-    .map(([id, to]) => `<a id="${id}" href="/docs/${to}" class="moved">This section has moved.</a>`)
-    .join("");
 }
 
 /** Converts a link between Markdown documents into the URL at which the node serves its target; undefined: the target is not embedded. */

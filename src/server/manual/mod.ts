@@ -3,5 +3,5 @@
 export { anchor } from "./anchor.ts";
 export { manualFile } from "./files.ts";
 export { indexPage, page, pagePaths, searchPage } from "./html.ts";
-export { MANUAL, MOVED, PAGES_BY_NAME } from "./pages.ts";
+export { MANUAL, PAGES_BY_NAME } from "./pages.ts";
 export { search } from "./search.ts";

@@ -71,7 +71,6 @@ import topicRules from "../../../docs/reference/topic-rules.md" with { type: "te
 import webhookRules from "../../../docs/reference/webhook-rules.md" with { type: "text" };
 import start from "../../../docs/start.md" with { type: "text" };
 import upgrading from "../../../UPGRADING.md" with { type: "text" };
-import movedSections from "./moved-sections.json";
 
 /** A documentation page: its path under `/docs`, and its source file in the repository. */
 export interface Page {
@@ -166,26 +165,7 @@ export const MANUAL: readonly Page[] = [
   entry("reference/glossary", "Glossary", glossary),
 ];
 
-/** Former paths of pages, which replies of earlier releases and bookmarks have, and where each page is. */
-export const MOVED: ReadonlyMap<string, string> = new Map([
-  ["concepts/client", "concepts/javascript"],
-  ["concepts/clients", "concepts/other-languages"],
-  ["concepts/export", "concepts/import"],
-  ["concepts/streams", "concepts/queries"],
-  ["operating/clocks", "operating/cluster"],
-  ["operating/secrets", "operating/tls"],
-  ["operating/console", "operating/monitoring"],
-]);
-
-/** For each page, its former anchors and where each section is. Add an entry when you rename or move a heading. */
-export const MOVED_SECTIONS: Readonly<Record<string, Readonly<Record<string, string>>>> =
-  movedSections;
-
-/** The pages by the names that `ayder docs` takes, former names included. */
+/** The pages by the names that `ayder docs` takes. */
 export const PAGES_BY_NAME: ReadonlyMap<string, Page> = new Map(
-  MANUAL.flatMap((page) =>
-    [page.path, ...MOVED.keys().filter((former) => MOVED.get(former) === page.path)].map(
-      (path) => [path.slice(path.indexOf("/") + 1), page] as const,
-    ),
-  ),
+  MANUAL.map((page) => [page.path.slice(page.path.indexOf("/") + 1), page]),
 );

@@ -175,7 +175,7 @@ export const COMMANDS = {
     summary:
       "Write a topic as Parquet files, or print the records of a data directory as JSON lines.",
     details:
-      "With the address of a node, a consumer group writes the records that it has not exported yet; run one export for each group (examples: ayder docs export). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing.",
+      "With the address of a node, a consumer group writes the records that it has not exported yet; run one export for each group (examples: ayder docs import). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing.",
     arguments: [{ ...URL_ARGUMENT, isOptional: true }],
     options: {
       data: { summary: "The data directory.", value: "DIR", completes: "directory" },

@@ -193,19 +193,6 @@ export function adminTests(client: () => ContractClient): void {
       ]);
     });
 
-    test.each([
-      ["concepts/client", "concepts/javascript", "produce"],
-      ["concepts/clients", "concepts/other-languages", "throughput"],
-      ["concepts/export", "concepts/import", "export-as-parquet"],
-      ["concepts/streams", "concepts/queries", "windows"],
-      ["operating/console", "operating/monitoring", "the-console"],
-    ])("the former page %s redirects to %s", async (former, present, heading) => {
-      const reply = await fetch(`${client().url}/docs/${former}`);
-
-      expect([reply.status, new URL(reply.url).pathname]).toEqual([200, `/docs/${present}`]);
-      expect(await reply.text()).toContain(`id="${heading}"`);
-    });
-
     test("a missing page is not_found", async () => {
       await client().refused(client().get("/docs/reference/nothing"), "not_found");
       await client().refused(client().get("/docs/reference/__proto__"), "not_found");

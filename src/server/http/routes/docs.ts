@@ -50,12 +50,10 @@ const rootOf = ({ url }: Request): string =>
 const relative = (request: Request, text: string): string =>
   text.replace(/(<\w[^<>]* (?:href|src|action)=")\/(?!\/)/g, `$1${rootOf(request)}`);
 
-const html = (request: Request, text: string, location?: string) =>
+const html = (request: Request, text: string) =>
   succeed(
     new Response(relative(request, text), {
-      status: location === undefined ? 200 : 301,
       headers: {
-        ...(location !== undefined && { location: rootOf(request) + location }),
         "content-type": "text/html; charset=utf-8",
         "content-security-policy": policyOf(text),
         "x-content-type-options": "nosniff",
@@ -116,17 +114,13 @@ const PagePath = v.object({
 
 /** Answers with a page of the documentation, or with one of its files. */
 const docsPage: Handler = async (call) => {
-  const { MOVED, manualFile, page } = await import("../../manual/mod.ts");
+  const { manualFile, page } = await import("../../manual/mod.ts");
   const path = checkPath(PagePath, call.params);
   if (!path.ok) return fail(refuse("not_found", "No page of the docs has this path"));
   const { section, page: name } = path.value;
   const file = section === "files" ? manualFile(name) : undefined;
   if (file !== undefined) return docsFile(file);
-  const wanted = `${section}/${name.replace(/\.md$/, "")}`;
-  const moved = MOVED.get(wanted);
-  // Browsers keep the anchor across a redirect. The page is the body, for clients that follow none.
-  if (moved !== undefined) return html(call.request, page(moved) ?? "", `docs/${moved}`);
-  const text = page(wanted);
+  const text = page(`${section}/${name.replace(/\.md$/, "")}`);
   return text === undefined
     ? fail(refuse("not_found", "No page of the docs has this path"))
     : html(call.request, text);

@@ -1,14 +1,6 @@
-// Adds a copy button to each code block of a documentation page, and follows the former address of a section.
+// Adds a copy button to each code block of a documentation page.
 
 const SHOWN_MS = 1500;
-
-function followMovedSection(): void {
-  const link = document.getElementById(location.hash.slice(1));
-  if (link instanceof HTMLAnchorElement && link.href !== "") location.replace(link.href);
-}
-
-followMovedSection();
-addEventListener("hashchange", followMovedSection);
 
 for (const block of document.querySelectorAll("pre")) {
   const code = block.querySelector("code");

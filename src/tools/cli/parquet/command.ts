@@ -11,6 +11,8 @@ import type { Given } from "../parse.ts";
 import type { Output } from "../terminal.ts";
 import { tokenOf } from "../token.ts";
 import { type Destination, destinationOf } from "./destination.ts";
+import { COLUMNS, type ColumnTypes } from "./file.ts";
+import { adoptOldFolder, OLD_COLUMNS } from "./legacy.ts";
 import { type Draft, type Partition, TopicReader } from "./reader.ts";
 
 const NAME = /^\d{16}\.parquet$/;
@@ -19,7 +21,7 @@ const nameOf = (position: number): string => `${String(position).padStart(16, "0
 const OWNER = ".topic-";
 /** The end of the owner's name in a decoded export. Versions that cannot decode take it for another topic, and so refuse the folder. */
 const DECODED = ".decoded";
-/** A folder with an owner and without this file has the column types of version 0.3.0. */
+/** A folder with an owner and without this file has `OLD_COLUMNS`. */
 const VERSION_2 = ".columns-2";
 /** The content of these marks. Most query engines pass over a name with a leading dot, but polars only over an empty file. */
 const MARK = new Uint8Array(0);
@@ -82,8 +84,8 @@ class Export {
   readonly #positions = new Map<number, number>();
   /** The id of the topic at the start of this run. A topic that is deleted and created again has another. */
   #topicId: number | undefined;
-  /** The version of the column types. A destination keeps one, because readers refuse a mixture. */
-  #version: 1 | 2 | undefined;
+  /** A destination keeps its column types, because readers refuse a mixture. */
+  #columns: ColumnTypes | undefined;
   /** By partition: the offset up to which this run has reported deleted records. */
   readonly #reported = new Map<number, number>();
 
@@ -104,7 +106,7 @@ class Export {
   /** Exports at least the records that the topic has now. */
   async catchUp(output: Output, skipsDeleted: boolean): Promise<Progress> {
     const partitions = await this.#lookUp();
-    if (this.#decoding === undefined) this.#version ??= await this.#adopt(partitions.length);
+    if (this.#decoding === undefined) this.#columns ??= await this.#findColumns(partitions.length);
     else {
       // Without a readable registry, the destination stays as it is.
       await this.#decoding.decode([]);
@@ -172,19 +174,19 @@ class Export {
       );
   }
 
-  /** Returns the version of the destination, and empties the marks that version 0.3.0 wrote for this topic. */
-  async #adopt(partitions: number): Promise<1 | 2> {
+  /** Returns the column types that the destination has, or gets. */
+  async #findColumns(partitions: number): Promise<ColumnTypes> {
     const own = this.#owner;
-    let version: 1 | 2 = 2;
+    let columns = COLUMNS;
     for (let partition = 0; partition < partitions; partition++) {
       const names = await this.#destination.namesAfter(folderOf(partition), VERSION_2.slice(0, -1));
       this.#checkKind(folderOf(partition), names);
       if (names.includes(VERSION_2)) break;
       if (!names.includes(own)) continue;
-      version = 1;
-      await this.#destination.write(folderOf(partition), own, MARK);
+      columns = OLD_COLUMNS;
+      await adoptOldFolder(this.#destination, folderOf(partition), own);
     }
-    return version;
+    return columns;
   }
 
   /** Returns the partitions of the topic. Throws if its name now belongs to another topic. */
@@ -219,7 +221,7 @@ class Export {
     const folder = folderOf(partition);
     if (this.#positions.get(partition) !== position)
       await this.#check(folder, position, startOffset);
-    await this.#destination.write(folder, nameOf(position), file.encode(this.#version ?? 2));
+    await this.#destination.write(folder, nameOf(position), file.encode(this.#columns ?? COLUMNS));
     await this.#commit(partition, nextOffset);
     this.#positions.set(partition, nextOffset);
     return { records, passedOver };
@@ -246,7 +248,7 @@ class Export {
         `${folder}/${ahead} is ahead of the group ${this.#group}, so another group or topic has written it. Use an empty destination`,
       );
     if (!this.#isOwned(folder, await this.#destination.namesAfter(folder, OWNER))) {
-      if (this.#version === 2) await this.#destination.write(folder, VERSION_2, MARK);
+      if (this.#columns === COLUMNS) await this.#destination.write(folder, VERSION_2, MARK);
       await this.#destination.write(folder, this.#owner, MARK);
     }
     if (names.includes(next) && startOffset > position)

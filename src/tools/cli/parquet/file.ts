@@ -12,6 +12,26 @@ export const RECORD_BYTES = 160;
 const bytesOf = (base64: string | null | undefined): Uint8Array | null =>
   typeof base64 === "string" ? Uint8Array.fromBase64(base64) : null;
 
+/** The types of the columns of times and of headers. */
+export interface ColumnTypes {
+  readonly time: {
+    readonly type: "INT64";
+    readonly converted_type: "TIMESTAMP_MILLIS";
+    readonly logical_type?: { type: "TIMESTAMP"; isAdjustedToUTC: true; unit: "MILLIS" };
+  };
+  readonly headers: "UTF8" | "JSON";
+}
+
+/** The column types of a new export. */
+export const COLUMNS: ColumnTypes = {
+  time: {
+    type: "INT64",
+    converted_type: "TIMESTAMP_MILLIS",
+    logical_type: { type: "TIMESTAMP", isAdjustedToUTC: true, unit: "MILLIS" },
+  },
+  headers: "UTF8",
+};
+
 /** The records of one file, by column. */
 export class ParquetFile {
   readonly #offsets: bigint[] = [];
@@ -68,18 +88,13 @@ export class ParquetFile {
     if (headers !== null) this.#bytes += JSON.stringify(headers).length;
   }
 
-  /** @param version 1 has the types of version 0.3.0, whose times some readers take as local, and whose headers as bytes. */
-  encode(version: 1 | 2): Uint8Array {
-    const time = {
-      type: "INT64",
-      converted_type: "TIMESTAMP_MILLIS",
-      ...(version > 1 && {
-        logical_type: { type: "TIMESTAMP", isAdjustedToUTC: true, unit: "MILLIS" } as const,
-      }),
-    } as const;
+  encode({ time, headers: headersType }: ColumnTypes): Uint8Array {
     const bytes = { type: "BYTE_ARRAY", repetition_type: "OPTIONAL" } as const;
+    // The writer itself serializes a column of the type JSON.
     const headers =
-      version > 1 ? this.#headers.map((one) => one && JSON.stringify(one)) : this.#headers;
+      headersType === "UTF8"
+        ? this.#headers.map((one) => one && JSON.stringify(one))
+        : this.#headers;
     const decoded = this.#decoded && [...this.#decoded.key.columns, ...this.#decoded.value.columns];
     const contents = decoded?.map(({ name, type, isText }) => ({
       name,
@@ -101,7 +116,7 @@ export class ParquetFile {
         { name: "time", ...time, repetition_type: "REQUIRED" },
         { name: "event_time", ...time, repetition_type: "OPTIONAL" },
         ...contents,
-        { name: "headers", ...bytes, converted_type: version > 1 ? "UTF8" : "JSON" },
+        { name: "headers", ...bytes, converted_type: headersType },
       ],
       columnData: [
         { name: "offset", data: this.#offsets },

@@ -272,7 +272,7 @@ export const TransactionQuery = v.object({
   timing: PutKeyQuery.entries.timing,
   ack: PutKeyQuery.entries.ack,
   wide_headers: flag(
-    "`1`: count the limit of `headers` in characters, as 0.2.0 did, and let `key_b64` and `header_list` be as large as a Kafka client may make them. For copying stored records.",
+    "`1`: count the limit of `headers` in characters, and let `key_b64` and `header_list` be as large as a Kafka client may make them. For copying stored records.",
   ),
 });
 

@@ -39,9 +39,7 @@ export const joining = {
     limits.SESSION_MS_MAX,
     "Milliseconds after the reply at which a member that has not called again loses its partitions. Default 30000.",
   ),
-  held: partitionList(
-    "The `partitions` of the member's last page, or `none`. With it, a new leader of a cluster that is not fully upgraded from 0.3.0 waits for a session before it assigns a partition that nobody has named here.",
-  ),
+  held: partitionList("A list of partitions, or `none`. It is accepted, and has no effect."),
   paused: partitionList("Partitions of which the member wants no records now. It keeps them."),
 };
 

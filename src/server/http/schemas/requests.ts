@@ -74,7 +74,7 @@ const localConsistency = {
   ),
 };
 
-/** URL parameters of a read of one topic. An invalid value counts as none, because releases up to 0.6.0 accepted it. */
+/** URL parameters of a read of one topic. The manual promises that an invalid value counts as none. */
 export const TopicQuery = v.object({
   consistency: v.fallback(localConsistency.consistency, undefined),
   timeout_ms: v.fallback(localConsistency.timeout_ms, undefined),

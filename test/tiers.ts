@@ -23,12 +23,13 @@ export const JOBS: Readonly<Record<string, readonly string[]>> = {
 /** Each of their files needs both processors, and has deadlines that we cannot stretch. */
 export const SERIAL_JOBS = ["outside", "long"];
 
-/** The only quick files that start nodes: they prove the main job on the binary. */
+/** The only quick files that start nodes: they prove the main job on the binary. The last serves old data in its own process. */
 const ON_THE_BINARY = [
   "test/quick/contract/node.test.ts",
   "test/quick/contract/published.test.ts",
   "test/quick/fault/kill-loop.test.ts",
   "test/quick/kafka/records.test.ts",
+  "test/quick/packaging/released-data.test.ts",
 ];
 
 /** The test file that is running, relative to the project's root. */

@@ -17,16 +17,28 @@ const TRANSACTIONAL = 16;
 const partOf = <T>({ topics }: { topics: readonly { partitions: readonly T[] }[] }): T =>
   only(only(topics).partitions);
 
-/** Takes an id, which is also the name of its topic and group. @param isVersionTwo Whether it speaks `transaction.version` 2. */
+async function take(client: KafkaClient, id: string, timeoutMs: number) {
+  const init = { id, timeoutMs, producerId: -1, epoch: -1 };
+  const { error, producerId, epoch } = await client.ask(INIT_PRODUCER_ID, init, 4);
+  expect(error).toBe(0);
+  return { id, producerId, epoch };
+}
+
+interface Options {
+  readonly timeoutMs?: number;
+  /** Whether it speaks `transaction.version` 2. */
+  readonly isVersionTwo?: boolean;
+  /** A producer that has taken the id already, and continues. */
+  readonly sender?: Awaited<ReturnType<typeof take>>;
+}
+
+/** Takes an id, which is also the name of its topic and group. */
 export async function transactor(
   by: () => KafkaClient,
   id: string,
-  { timeoutMs = 600_000, isVersionTwo = false } = {},
+  { timeoutMs = 600_000, isVersionTwo = false, sender: earlier }: Options = {},
 ) {
-  const init = { id, timeoutMs, producerId: -1, epoch: -1 };
-  const { error, producerId, epoch } = await by().ask(INIT_PRODUCER_ID, init, 4);
-  expect(error).toBe(0);
-  const sender = { id, producerId, epoch };
+  const sender = { ...(earlier ?? (await take(by(), id, timeoutMs))) };
   const write = async (sequence: number, given: string | KafkaRecord[], index = 0, name = id) => {
     const all = typeof given === "string" ? [{ value: given }] : given;
     const records = encodeBatch(all, { ...sender, sequence, attributes: TRANSACTIONAL });
@@ -43,7 +55,7 @@ export async function transactor(
       return partOf(await by().ask(ADD_PARTITIONS_TO_TXN, { ...sender, topics }, 3)).error;
     },
     async move(nextOffset: number, member = { generation: -1, memberId: "" }, name = id) {
-      if (!isVersionTwo) await by().ask(ADD_OFFSETS_TO_TXN, { ...sender, group: id });
+      if (!isVersionTwo) await by().ask(ADD_OFFSETS_TO_TXN, { ...sender, group: id }, 3);
       const topics = [{ name, partitions: [{ partition: 0, nextOffset }] }];
       const request = { ...sender, ...member, group: id, topics };
       return partOf(await by().ask(TXN_OFFSET_COMMIT, request, isVersionTwo ? 5 : 3)).error;

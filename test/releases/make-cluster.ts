@@ -1,5 +1,5 @@
-// Lets a release leave a stopped cluster in the folders `node1` to `node3`. One follower lacks what the leader has compacted,
-// the other lacks the leader's last entry, and Kafka's transactions are open.
+// Lets a release leave a stopped cluster in the folders `node1` to `node3`. One follower lacks nearly everything, the
+// other lacks the leader's last entry, and Kafka's transactions are open.
 
 import { cpSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { EAGER, writeEarly } from "./early.ts";
 import { examine, writeAll } from "./everything.ts";
 
 async function write({ version, program, featureLevel }: Release, folder: string) {
-  await using cluster = await clusterWith(EAGER);
+  await using cluster = await clusterWith({ ...EAGER, RF_HA_CATCH_UP_BYTES: `${1 << 20}` });
   for (const node of cluster.nodes) node.program = program;
   const leader = await startTogether(cluster);
   using session = await sessionWith(leader, version);
@@ -22,6 +22,7 @@ async function write({ version, program, featureLevel }: Release, folder: string
   const [far, near] = await cluster.followers();
   await far.kill("SIGTERM");
   const notes = { ...(await writeEarly(session)), ...(await writeAll(session, "late")) };
+  await cluster.same();
   await near.kill("SIGKILL");
   await session.send("/broker/topics/unconfirmed/produce?timeout_ms=200", "may be lost");
   await leader.kill("SIGTERM");

@@ -29,7 +29,7 @@ export async function makeTwice({ version, program }: Release, folder: string) {
   };
 }
 
-/** Up to 0.5.0, a repair replaces a lost segment by a placeholder. Returns what it reports as lost, and the other records. */
+/** Up to 0.5.0, a repair replaces a lost segment by a placeholder. Returns what it reports as lost, the other records, and the next offset. */
 export async function makeRepaired({ version, program }: Release, folder: string) {
   const dataDir = join(folder, "directory");
   await using node = await startOn(version, { dataDir, program });
@@ -44,5 +44,8 @@ export async function makeRepaired({ version, program }: Release, folder: string
   const { lost } = JSON.parse(out);
   const isLost = ({ offset }) =>
     lost.some((gap) => offset >= gap.first_offset && offset < gap.next_offset);
-  return { lost, records: records.filter((record) => !isLost(record)) };
+  await using repaired = await startOn(version, { dataDir, program });
+  const [{ next_offset }] = (await repaired.session.ask("/broker/topics/events")).partition_details;
+  await repaired.kill("SIGTERM");
+  return { lost, next_offset, records: records.filter((record) => !isLost(record)) };
 }

@@ -1,13 +1,19 @@
 // What every release has stored opens whole, and answers as that release did. `test/releases` has the fixtures.
 
-import { afterEach, describe, expect, spyOn, test } from "bun:test";
+import { afterAll, afterEach, describe, expect, spyOn, test } from "bun:test";
 import { ZSTD } from "../../../src/adapters/s3/zstd.ts";
-import { contentsOf, restoreFrom } from "../../../src/engine/bucket/mod.ts";
+import {
+  type BackupLocation,
+  contentsOf,
+  listClusters,
+  restoreFrom,
+} from "../../../src/engine/bucket/mod.ts";
 import { BackupParser, Restore } from "../../../src/engine/log/mod.ts";
 import { examine, readAll } from "../../releases/everything.ts";
 import { expectAnswers } from "../../releases/expect-answers.ts";
 import { loadFixture, versionsWith } from "../../releases/fixture.ts";
 import { bucketWith, diskWith, serveInProcess } from "../../releases/in-process.ts";
+import { bulk } from "../../releases/parts/bulk.ts";
 import { isSince } from "../../releases/session.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
@@ -15,6 +21,18 @@ const NEW_NODE = { nodeId: "node1", randomId: () => "7".repeat(32) };
 const { now } = Date;
 const clock = spyOn(Date, "now");
 afterEach(() => clock.mockImplementation(now));
+afterAll(() => clock.mockRestore());
+
+async function restoredDisk(place: BackupLocation, state: "oldest" | "newest") {
+  const contents = await contentsOf(place);
+  const target = state === "oldest" ? { index: contents.checkpoints[0]?.index } : {};
+  const disk = simDisk();
+  const onDamage = (message: string) => expect.unreachable(message);
+  (
+    await restoreFrom(place, contents, { ...NEW_NODE, files: disk.files, target, onDamage })
+  ).fence();
+  return disk;
+}
 
 for (const version of versionsWith("node"))
   describe(`release ${version}`, () => {
@@ -53,17 +71,26 @@ for (const version of versionsWith("node"))
       expectAnswers(await readAll(node.session), expected.backup.answers.read);
     });
 
-    test.if(isSince(version, "0.3.0"))("its bucket is restored whole, with its packs", async () => {
+    if (!isSince(version, "0.3.0")) return;
+    test("its bucket is restored whole, with its packs", async () => {
       const { folder, expected } = await load();
       const { clusterId, answers } = expected.bucket;
       using bucket = bucketWith(folder("bucket"));
-      const place = { bucket, zstd: ZSTD, clusterId };
-      const disk = simDisk();
-      const onDamage = (message: string) => expect.unreachable(message);
-      const options = { ...NEW_NODE, files: disk.files, target: {}, onDamage };
-      (await restoreFrom(place, await contentsOf(place), options)).fence();
+      const disk = await restoredDisk({ bucket, zstd: ZSTD, clusterId }, "newest");
       await using node = await serveInProcess(version, disk, bucket);
       expectAnswers(await readAll(node.session), answers.read);
+    });
+
+    if (!isSince(version, "0.8.0")) return;
+    test("its checkpoint with archives in the order of time is restored", async () => {
+      const { folder, expected } = await load();
+      using bucket = bucketWith(folder("bucket"));
+      // The cluster that was taken over had no packs yet at its first checkpoint.
+      const clusterId = (await listClusters(bucket)).find((id) => id !== expected.bucket.clusterId);
+      const disk = await restoredDisk({ bucket, zstd: ZSTD, clusterId }, "oldest");
+      await using node = await serveInProcess(version, disk);
+      const answers = expected.bucket.answers.read["early.bulk"];
+      expect(await bulk.read(node.session, "early.bulk")).toEqual(answers);
     });
   });
 

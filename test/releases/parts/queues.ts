@@ -12,8 +12,11 @@ const push = (node: Session, topic: string, value: string, query = "") =>
 const lease = async (node: Session, topic: string) =>
   (await node.ask("/broker/lease", { topic, group, limit: 10 })).messages;
 
+/** The order within one reply depends on when the jobs have become due. */
 const leaseJobs = async (node: Session, topic: string) =>
-  (await lease(node, topic)).map((job) => pick(job, "offset", "value", "attempt"));
+  (await lease(node, topic))
+    .sort((a, b) => a.offset - b.offset)
+    .map((job) => pick(job, "offset", "value", "attempt"));
 
 async function create(node: Session, topic: string, settings: object): Promise<void> {
   await node.ask("/broker/topics", { name: topic, partitions: 1 });

@@ -7,15 +7,170 @@ export type Edit = readonly [before: string, after: string];
 export interface Difference {
   readonly file: string;
   readonly test: string;
-  /** A phrase from each line of UPGRADING.md that announces it. */
+  /** A phrase from each line of CHANGELOG.md that announces it. */
   readonly lines: readonly string[];
   /** Make the test expect the new result, so that its later assertions run too. */
   readonly edits: readonly Edit[];
+  /** Edits before the first run, which make the test fail where it would hang. */
+  readonly bounds?: readonly Edit[];
   /** The file that the edits are for, if the test's file only imports it. */
   readonly edited?: string;
 }
 
-export const DIFFERENCES: readonly Difference[] = [];
+const NODE = "test/quick/contract/node.test.ts";
+const NODE_REST = "test/middle/contract/node-rest.test.ts";
+const COMMANDS = "test/middle/contract/client-commands.test.ts";
+
+/** One difference for each of several tests that share their code. The first has the edits. */
+const forEach = (tests: readonly string[], shared: Omit<Difference, "test">): Difference[] =>
+  tests.map((test, i) => ({ ...shared, test, edits: i === 0 ? shared.edits : [] }));
+
+export const DIFFERENCES: readonly Difference[] = [
+  {
+    file: NODE,
+    test: "a key determines the partition by xxHash32 and is returned",
+    lines: ["New topics hash keys with `murmur2`"],
+    edited: "test/suites/http/produce.ts",
+    edits: [
+      [
+        'by xxHash32 and is returned", async () => {\n      const topic = await client().topic(8);',
+        `by xxHash32 and is returned", async () => {
+          const topic = "hashed";
+          await client().post("/broker/topics", { name: topic, partitioner: "xxhash32" });`,
+      ],
+    ],
+  },
+  {
+    file: NODE,
+    test: "unknown parameters are ignored",
+    lines: ["A change refuses what it does not know"],
+    edited: "test/suites/http/produce.ts",
+    edits: [["color=%ZZ&color=red", "_color=%ZZ&_color=red"]],
+  },
+  {
+    file: NODE,
+    test: "text values are valid JSON for any bytes",
+    lines: ["Reads never replace bytes"],
+    edited: "test/suites/http/consume.ts",
+    edits: [
+      [
+        "messages.map(({ value }: { value: string }) => value)).toEqual([\n        ...values",
+        "messages.map((one) => one.value ?? Buffer.from(one.value_b64, 'base64').toString())).toEqual([\n        ...values",
+      ],
+    ],
+  },
+  {
+    file: NODE,
+    test: "an offset that retention removed is refused",
+    lines: ["A tail from an offset above 0 no longer gets it for `delete-before`"],
+    edited: "test/suites/http/tail.ts",
+    bounds: [
+      [
+        'client().get(path), "offset_out_of_range"',
+        'Promise.race([client().get(path), Bun.sleep(5000)]), "offset_out_of_range"',
+      ],
+    ],
+    edits: [["/0?offset=1`;", "/0?offset=1&strict=1`;"]],
+  },
+  {
+    file: NODE,
+    test: "records have headers, long keys and values of any JSON",
+    lines: ["in a record of a transaction or a schedule is a tombstone"],
+    edited: "test/suites/http/transactions.ts",
+    edits: [['"null",', "null,"]],
+  },
+  ...forEach(
+    [
+      "concepts/client redirects to concepts/javascript",
+      "concepts/clients redirects to concepts/other-languages",
+      "concepts/export redirects to concepts/import",
+      "concepts/streams redirects to concepts/queries",
+      "operating/console redirects to operating/monitoring",
+    ].map((redirect) => `the former page ${redirect}`),
+    {
+      file: NODE_REST,
+      lines: ["The manual does not redirect former addresses"],
+      edited: "test/suites/http/admin.ts",
+      edits: [
+        [
+          "async (former, present, heading) => {",
+          "async (_, present, heading, former = present) => {",
+        ],
+        ['"the-console"', '"the-web-console-ui"'],
+      ],
+    },
+  ),
+  {
+    file: NODE_REST,
+    test: "a bad record does not stop the others",
+    lines: ["An unknown field or a time in seconds in one record refuses a whole batch"],
+    edited: "test/suites/http/record-batches.ts",
+    edits: [['[{ value: "x", delay: 5 }, "invalid_parameter"],', ""]],
+  },
+  ...forEach(
+    ["sealed", "rocket"].map((mode) => `null, empty and an event time in a ${mode} topic`),
+    {
+      file: NODE_REST,
+      lines: ["Such a header is only in `header_list`"],
+      edited: "test/suites/http/exact-records.ts",
+      edits: [[', "\\ufffd": "\\ufffd\\0"', ""]],
+    },
+  ),
+  {
+    file: NODE_REST,
+    test: "what consume returns can be written again, as a batch or a transaction",
+    lines: ["in a record of a transaction or a schedule is a tombstone"],
+    edited: "test/suites/http/exact-records.ts",
+    edits: [['btoa("null")', "null"]],
+  },
+  {
+    file: "test/middle/contract/unchanged-records.test.ts",
+    test: "a delay beyond the retention gets a warning, unless the queues retain their jobs",
+    lines: ["The warning about delays beyond the retention is gone"],
+    edits: [['[expect.stringContaining("600000 ms")]', "undefined"]],
+  },
+  {
+    file: COMMANDS,
+    test: "produce reads lines, consume prints lines, and a group gets each record once",
+    lines: ["the dead-letter topic `TOPIC.dead`"],
+    edits: [["{ ttl_ms: 604_800_000 } },", '{ ttl_ms: 604_800_000 } }, { topic: "t.dead" },']],
+  },
+  {
+    file: COMMANDS,
+    test: "a queue's dead jobs are listed, retried and discarded, and the queue is emptied",
+    lines: ["A dead job now shows as `settled`"],
+    edits: [
+      ["--coalesce --max-leased 2", "--coalesce --max-leased 2 --no-retain --no-dead-letter"],
+    ],
+  },
+  {
+    file: COMMANDS,
+    test: "a command says what it has not done, and a dry run changes nothing",
+    lines: ["`ayder import` stores nothing that it doubts", "the dead-letter topic `TOPIC.dead`"],
+    edits: [
+      ["two.json --dry-run", "two.json --dry-run --format ndjson"],
+      ["four.json --dry-run", "four.json --dry-run --format ndjson"],
+      [
+        '{ topic: "t", group: "q", ready: 0 },',
+        '{ topic: "t.dead" }, { topic: "t", group: "q", ready: 0 },',
+      ],
+      ["import t two.json;", "import t two.json --format ndjson;"],
+      ["a,NA", "a,2"],
+      ["--null v=NA", "--text v"],
+      ['"imported with other options"', '"imported with other options", 64'],
+    ],
+  },
+  ...forEach(
+    ["create t q --coalesce", "create t q --max-leased 2", "discard t q --all", "retry t q"].map(
+      (words) => `queue ${words} names the feature that an older node lacks`,
+    ),
+    {
+      file: COMMANDS,
+      lines: ["The clients and the commands need nodes of 0.9.0 or later"],
+      edits: [['test.each([\n  [\n    "create t q', 'test.skip.each([\n  [\n    "create t q']],
+    },
+  ),
+];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */
 export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {

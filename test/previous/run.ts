@@ -56,15 +56,16 @@ async function run(file: string): Promise<{ failures: Failure[]; output: string 
 }
 
 /** Runs a file as it was released, and once more with the edits of its differences. Returns what is wrong. */
-async function check(file: string, upgrading: string): Promise<string[]> {
+async function check(file: string, changelog: string): Promise<string[]> {
   const accepted = DIFFERENCES.filter((difference) => difference.file === file);
+  for (const { edited = file, bounds = [] } of accepted) edit(edited, bounds);
   let { failures, output } = await run(file);
   console.log(`${file}: ${output.match(/\d+ (pass|skip|fail)$/gm)?.join(", ")}`);
-  let complaints = complaintsOf(failures, accepted, upgrading);
+  let complaints = complaintsOf(failures, accepted, changelog);
   if (complaints.length === 0 && accepted.length > 0) {
     for (const { edited = file, edits } of accepted) edit(edited, edits);
     ({ failures, output } = await run(file));
-    complaints = complaintsOf(failures, [], upgrading);
+    complaints = complaintsOf(failures, [], changelog);
   }
   if (complaints.length > 0) console.log(output);
   return complaints;
@@ -79,16 +80,16 @@ try {
     [`FEATURE_LEVEL = ${release.featureLevel}`, `FEATURE_LEVEL = ${FEATURE_LEVEL}`],
   ]);
   for (const [file, edits] of Object.entries(OLD_MANUAL)) edit(file, edits);
-  const upgrading = readFileSync(join(ROOT, "UPGRADING.md"), "utf8");
+  const changelog = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
   const files = [...new Bun.Glob("test/**/*.test.ts").scanSync(tree)]
     .filter((file) => RUN.match(file) && !LEFT_OUT.match(file))
     .sort();
   const complaints = complaintsOf(
     [],
     DIFFERENCES.filter(({ file }) => !files.includes(file)),
-    upgrading,
+    changelog,
   );
-  for (const file of files) complaints.push(...(await check(file, upgrading)));
+  for (const file of files) complaints.push(...(await check(file, changelog)));
   for (const complaint of complaints) console.log(complaint);
   console.log(
     `${release.version}: ${files.length} files, ${DIFFERENCES.length} accepted differences, ${complaints.length} faults`,

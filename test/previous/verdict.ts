@@ -23,19 +23,19 @@ export function failuresIn(report: string): Failure[] {
   }));
 }
 
-/** Says what is wrong. Only the first release in `upgrading` counts, because the others describe older changes. */
+/** Says what is wrong. Only the first release in `changelog` counts, because the others describe older changes. */
 export function complaintsOf(
   failures: readonly Failure[],
   accepted: readonly Difference[],
-  upgrading: string,
+  changelog: string,
 ): string[] {
-  const newest = upgrading.split(/^## (?=\d|Unreleased)/m)[1] ?? "";
+  const newest = changelog.split(/^## (?=\d|Unreleased)/m)[1] ?? "";
   const [failed, listed] = [new Set(failures.map(nameOf)), new Set(accepted.map(nameOf))];
   return [
     ...[...failed.difference(listed)].map((name) => `Not listed: ${name}`),
     ...[...listed.difference(failed)].map((name) => `Listed, but does not occur: ${name}`),
     ...accepted
       .filter(({ lines }) => lines.length === 0 || lines.some((line) => !newest.includes(line)))
-      .map((difference) => `Not in UPGRADING.md: ${nameOf(difference)}`),
+      .map((difference) => `Not in CHANGELOG.md: ${nameOf(difference)}`),
   ];
 }

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { complaintsOf, failuresIn } from "../../../previous/verdict.ts";
 
-const UPGRADING = "# Upgrading\n## 0.9\n### Results\nannounced\n## 0.8\nolder\n";
+const CHANGELOG = "# Changelog\n## 0.9\n### Results\nannounced\n## 0.8\nolder\n";
 const FAILURES = failuresIn(`
   <testcase name="passes" file="a.ts" line="1" />
   <testcase name="it&apos;s new" classname="" file="a.ts" line="2">
@@ -14,9 +14,9 @@ const listed = (...lines: string[]) => [{ file: "a.ts", test: "it's new", lines,
 test.each([
   [FAILURES, listed("announced"), []],
   [FAILURES, [], ["Not listed: a.ts: it's new"]],
-  [FAILURES, listed("older"), ["Not in UPGRADING.md: a.ts: it's new"]],
-  [FAILURES, listed(), ["Not in UPGRADING.md: a.ts: it's new"]],
+  [FAILURES, listed("older"), ["Not in CHANGELOG.md: a.ts: it's new"]],
+  [FAILURES, listed(), ["Not in CHANGELOG.md: a.ts: it's new"]],
   [[], listed("announced"), ["Listed, but does not occur: a.ts: it's new"]],
 ])("%#: a difference must occur, be listed and be announced", (failures, accepted, complaints) => {
-  expect(complaintsOf(failures, accepted, UPGRADING)).toEqual([...complaints]);
+  expect(complaintsOf(failures, accepted, CHANGELOG)).toEqual([...complaints]);
 });

@@ -9,7 +9,7 @@ import { deletionMarksSet } from "../../base/model/deletion-marks.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import type { Term } from "../replica/mod.ts";
-import type { Topic, TopicsState } from "../topics/mod.ts";
+import { recordCountOf, type Topic, type TopicsState } from "../topics/mod.ts";
 import { rangeOf } from "./queues/record-range.ts";
 import type { RecordReads } from "./record-reads.ts";
 
@@ -42,20 +42,29 @@ export function floorCommands(
 }
 
 /**
- * The offset after a partition's last record in `[from, end)`; `from` if there is none. Only a read shows all holes: the state
- * does not list those of compaction, and forgets aborted ranges in packs. A damaged place counts as a record. Fails if the bucket
- * does not answer.
+ * The offset after a partition's last record in `[from, end)`; `from` if there is none. The state knows the aborted ranges on
+ * the disks, and a repair's holes are such ranges. Only a read shows the holes in packs and those of compaction. A damaged place
+ * counts as a record. Fails if the bucket does not answer.
  */
 export async function recordsEndOf(
   term: Term,
   records: Pick<RecordReads, "read">,
-  place: { readonly topicId: number; readonly partition: number },
+  topic: Topic,
+  partition: number,
   from: number,
   end: number,
 ): Promise<Result<number, Refusal>> {
   const hasRecord = async (first: number, to: number): Promise<boolean> => {
+    if (!topic.settings.mayHaveHoles && first >= (topic.packedEnd[partition] ?? 0))
+      return recordCountOf(topic, partition, first, to) > 0;
     for (let offset = first; offset < to; ) {
-      const batch = records.read({ ...place, offset, maxRecords: 1, maxBytes: 1 });
+      const batch = records.read({
+        topicId: topic.id,
+        partition,
+        offset,
+        maxRecords: 1,
+        maxBytes: 1,
+      });
       // The bytes of a read are valid only until the next `await`.
       const range = rangeOf(batch instanceof Promise ? await batch : batch, offset, to, () => 0);
       if (range.offsets.length > 0 || range.to === offset) return true;

@@ -101,8 +101,9 @@ export class PackedRetention {
       const isPast = leavesPacks(topic, partition, search);
       const advanced = isPast ? DONE : await term.after(this.#controls.packs.advance(search));
       if (!advanced.ok) return advanced;
-      const place = { topicId: topic.id, partition };
-      const end = await term.after(recordsEndOf(term, this.#records, place, from, search.offset));
+      const end = await term.after(
+        recordsEndOf(term, this.#records, topic, partition, from, search.offset),
+      );
       const raised = end.ok ? await term.after(this.#raise(job, search, end.value)) : end;
       if (!raised.ok) return raised;
     }

@@ -12,7 +12,7 @@
 // 2. `#walk` runs all searches in one walk over the log.
 // 3. `#raise` writes the new start offsets. It checks each again first, because a limit may have
 //    been loosened, or a queue may have begun to keep records. It also marks where the deleted
-//    records end (`floors.ts`), which takes a read. If they end in the bucket, `PackedRetention` takes over.
+//    records end (`floors.ts`), which takes a read in a compacted topic. If they end in the bucket, `PackedRetention` takes over.
 //
 // The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
@@ -385,10 +385,11 @@ export class RetentionPass {
     const ends: [Searched, number][] = [];
     for (const floor of floors) {
       const { topic, partition, search } = floor;
-      const place = { topicId: topic.id, partition };
       const from = this.#records.localStart(topic.id, partition);
       const hasPacked = from > (topic.startOffset[partition] ?? 0);
-      const end = await term.after(recordsEndOf(term, this.#records, place, from, search.offset));
+      const end = await term.after(
+        recordsEndOf(term, this.#records, topic, partition, from, search.offset),
+      );
       if (end.ok && (end.value > from || !hasPacked)) ends.push([floor, end.value]);
       else this.#defer(pass, topic, partition);
     }

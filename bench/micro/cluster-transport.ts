@@ -114,7 +114,7 @@ async function connect(one: ClusterTransport, other: ClusterTransport): Promise<
     [one, "one", other],
     [other, "other", one],
   ] as const) {
-    transport.introduce({ nodeId, clusterId: "", incarnation: "", featureLevel: 0, httpUrl: "" });
+    transport.introduce({ nodeId, clusterId: "", incarnation: "", featureLevel: 8, httpUrl: "" });
     const peerId = nodeId === "one" ? "other" : "one";
     transport.setPeers([{ nodeId: peerId, host: "127.0.0.1", port: peer.port }]);
   }

@@ -222,7 +222,7 @@ const BROKER: Choices<BrokerTuning> = {
   timeMarkBytesMin: [],
   timeMarksMax: [],
   transactionMsMax: [],
-  stagedBytesMax: [3000],
+  transactionBytesMax: [3000],
   transactionalIdsMax: [],
   idTopicsMax: [1, 2],
   transactionalIdBytesMax: [],
@@ -238,7 +238,6 @@ const BROKER: Choices<BrokerTuning> = {
   hookCopiesMs: [],
   hookBodiesMax: [],
   transactionalIdsBytesMax: [],
-  stagedIdsMax: [],
   listedIdsMax: [],
 };
 

@@ -30,7 +30,7 @@ export const helloOf = (nodeId: string, clusterId = ""): PeerHello => ({
   clusterId,
   incarnation: "0123456789abcdef0123456789abcdef",
   httpUrl: `http://${nodeId}.example:7001`,
-  featureLevel: 1,
+  featureLevel: 8,
   lastIndex: 0,
 });
 

@@ -10,12 +10,25 @@
 // TLS, the certificates are the proofs, and both proofs here are empty.
 
 import { createHash } from "node:crypto";
+import { FEATURE_LEVEL_MIN } from "../../base/model/features.ts";
 import type { PeerHello } from "../../engine/replica/mod.ts";
 import { bodyOf, encodeWord, type Hello, type VersionRange, type Word } from "./hello.ts";
 import type { ClusterKey, SessionKeys, Side } from "./keys.ts";
 
 /** Versions of the peer protocol that this build supports. */
 export const VERSIONS: VersionRange = { minimum: 1, maximum: 1 };
+
+/** The oldest release that this one talks to: the previous minor release, but none before 0.9.0. */
+export const OLDEST_PEER = "0.9.0";
+
+/** Why a peer is refused as too old, and what to do. */
+const tooOld = ({ version = "a release", featureLevel }: Hello): string =>
+  `It runs ${version} with feature level ${featureLevel}, and this node needs ${OLDEST_PEER} or later with level ${FEATURE_LEVEL_MIN} or higher. Either roll all nodes to ${OLDEST_PEER} and unset RF_FEATURE_LEVEL_MAX until the level is ${FEATURE_LEVEL_MIN}, or stop all nodes, upgrade them, and start them`;
+
+/** A node that has no cluster yet names no version. It connects again when it has one. */
+const isTooOld = ({ version = OLDEST_PEER, featureLevel }: Hello): boolean =>
+  featureLevel < FEATURE_LEVEL_MIN ||
+  version.localeCompare(OLDEST_PEER, "en", { numeric: true }) < 0;
 
 /** Reasons for which a peer connection is refused. */
 export const REFUSAL_REASONS = [
@@ -64,6 +77,8 @@ export type HandshakeStep =
       readonly peer: string | undefined;
       /** The encoded message that tells the peer why it is refused; undefined when it was the peer that refused. */
       readonly bytes: Uint8Array | undefined;
+      /** What the operator can do about it. */
+      readonly detail?: string;
     };
 
 const NO_PROOF = new Uint8Array(0);
@@ -93,7 +108,7 @@ export class DiallerHandshake {
     if (this.#peer === undefined) {
       if (word.kind !== "hello") return refuse("malformed", undefined);
       const reason = objectionTo(word.hello, this.#input, "other_node");
-      if (reason !== undefined) return refuse(reason, word.hello.nodeId);
+      if (reason !== undefined) return refuseHello(reason, word.hello);
       this.#peer = word.hello;
       this.#transcript = transcriptOf(bodyOf(this.#hello), body);
       const proof = key?.proofOf("dialler", this.#transcript) ?? NO_PROOF;
@@ -130,7 +145,7 @@ export class ListenerHandshake {
       const { hello } = word;
       const reason =
         hello.to === me.nodeId ? objectionTo(hello, this.#input, "unknown_node") : "other_node";
-      if (reason !== undefined) return refuse(reason, hello.nodeId);
+      if (reason !== undefined) return refuseHello(reason, hello);
       this.#peer = hello;
       const mine = helloOf(this.#input, hello.nodeId);
       this.#transcript = transcriptOf(body, bodyOf(mine));
@@ -162,6 +177,11 @@ const refuse = (reason: RefusalReason, peer: string | undefined): HandshakeStep 
   bytes: refusalOf(reason),
 });
 
+const refuseHello = (reason: RefusalReason, hello: Hello): HandshakeStep => ({
+  ...refuse(reason, hello.nodeId),
+  ...(reason === "other_version" && isTooOld(hello) && { detail: tooOld(hello) }),
+});
+
 function refusedByOther(reason: string, peer: string | undefined): HandshakeStep {
   const known = REFUSAL_REASONS.find((one) => one === reason) ?? "malformed";
   return { kind: "refused", reason: known, peer, bytes: undefined };
@@ -177,6 +197,7 @@ function objectionTo(
   if (Math.min(maximum, hello.versions.maximum) < Math.max(minimum, hello.versions.minimum))
     return "other_version";
   if (!input.isExpected(hello.nodeId)) return whenUnexpected;
+  if (isTooOld(hello)) return "other_version";
   if (input.names !== undefined && !input.names.includes(hello.nodeId)) return "wrong_certificate";
   // A node without a cluster may connect to every node of its configured list: that is how clusters are formed and joined.
   const isOther =

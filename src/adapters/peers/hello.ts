@@ -136,10 +136,8 @@ function decodeBody(body: Uint8Array): Word | undefined {
     case "accept":
       return { kind, proof: body.subarray(1) };
     case "refuse": {
-      const texts = textsOf(body, 1, 1);
-      return texts === undefined || !/^[a-z_]{1,40}$/.test(texts[0] ?? "")
-        ? undefined
-        : { kind, reason: texts[0] ?? "" };
+      const [reason = ""] = textsOf(body, 1);
+      return /^[a-z_]{1,40}$/.test(reason) ? { kind, reason } : undefined;
     }
     default:
       return undefined;
@@ -152,13 +150,12 @@ function decodeHello(body: Uint8Array): Word | undefined {
   if (body.length < textsAt) return undefined;
   const view = viewOf(body);
   const versions = { minimum: view.getUint16(1, true), maximum: view.getUint16(3, true) };
-  // The hello message of Ayder 0.1.0 has five string fields. Later versions have eight to ten.
-  const first = (count: number): string[] | undefined => textsOf(body, textsAt, count);
-  const texts = first(10) ?? first(9) ?? first(8) ?? first(5);
-  if (texts === undefined) return undefined;
+  // A release that is too old sends fewer fields. It is refused by its version, with a message.
+  const texts = textsOf(body, textsAt);
   const [nodeId = "", to = "", clusterId = "", incarnation = "", httpUrl = ""] = texts;
   const [level = "0", lastIndex = "", version = "", renewal, httpCertificate = ""] = texts.slice(5);
   const isWellFormed =
+    texts.length >= 5 &&
     NODE_ID.test(nodeId) &&
     NODE_ID.test(to) &&
     ID.test(clusterId) &&
@@ -188,14 +185,13 @@ function decodeHello(body: Uint8Array): Word | undefined {
   };
 }
 
-function textsOf(body: Uint8Array, from: number, count: number): string[] | undefined {
+/** The whole texts from `from` on. */
+function textsOf(body: Uint8Array, from: number): string[] {
   const view = viewOf(body);
   const texts: string[] = [];
-  let at = from;
-  for (let i = 0; i < count; i++) {
-    if (at + 2 > body.length) return undefined;
+  for (let at = from; at + 2 <= body.length; ) {
     const end = at + 2 + view.getUint16(at, true);
-    if (end > body.length) return undefined;
+    if (end > body.length) break;
     texts.push(decodeText(body.subarray(at + 2, end)));
     at = end;
   }

@@ -229,7 +229,7 @@ export class Link {
       }
       const step = this.#handshake.receive(next.word, next.body);
       if (step.kind === "refused") {
-        const end = { reason: step.reason, claimed: step.peer };
+        const end = { reason: step.reason, claimed: step.peer, detail: step.detail };
         if (step.bytes === undefined) this.end({ ...end, isTheirs: true });
         else this.#refuse(end);
       } else {

@@ -2,7 +2,7 @@
 // `load.ts` parses settings with it, and `describe.ts` generates `docs/reference/configuration.md` from it.
 
 import * as v from "valibot";
-import { FEATURE_LEVEL } from "../model/features.ts";
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from "../model/features.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../model/record.ts";
 import { BUCKET_FIELDS } from "./bucket.ts";
 import { advertised, nodeId, nodeList, secret, writeConcern } from "./cluster-fields.ts";
@@ -333,7 +333,7 @@ export const ConfigSchema = v.object({
   ),
   RF_FEATURE_LEVEL_MAX: wholeNumber(
     undefined,
-    0,
+    FEATURE_LEVEL_MIN,
     FEATURE_LEVEL,
     "The highest feature level to which this node lets the log be upgraded. Default: the highest level of this version. To be able to downgrade later, set it to the current level before an upgrade, and remove it once you keep the new version.",
   ),

@@ -1,4 +1,4 @@
-// The keyed value that cancels a job which its queue does not track: the queue skips the record. Needs `FEATURE.cancelMarks`.
+// The keyed value that cancels a job which its queue does not track: the queue skips the record.
 //
 //   key: see `job-key.ts`        value: hash of the record's key u32
 

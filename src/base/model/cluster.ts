@@ -27,21 +27,11 @@ export const addressText = ({
   readonly port: number;
 }): string => `${host.includes(":") ? `[${host}]` : host}:${port}`;
 
-/** Joint-consensus fields of a stored Raft membership. No version of Ayder uses them, but earlier versions refuse a membership without them. */
-interface JointFields {
-  readonly outgoing: readonly [];
-  readonly learnersNext: readonly [];
-  readonly autoLeave: false;
-}
-
-/** The values of the unused joint-consensus fields in every membership that a node writes. */
-export const NO_JOINT_FIELDS: JointFields = { outgoing: [], learnersNext: [], autoLeave: false };
-
 /**
  * The voters, the learners and the addresses of a cluster. Both lists of node ids are sorted, and name nodes in
  * `members`.
  */
-export interface Membership extends JointFields {
+export interface Membership {
   /** Version number of the cluster membership, which grows with every membership change. */
   readonly epoch: number;
   readonly voters: readonly string[];
@@ -54,7 +44,6 @@ export interface Membership extends JointFields {
 export const aloneAs = (nodeId: string, incarnation: string): Membership => ({
   epoch: 1,
   voters: [nodeId],
-  ...NO_JOINT_FIELDS,
   learners: [],
   members: [
     {

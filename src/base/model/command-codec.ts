@@ -40,7 +40,7 @@ export const COMMAND = {
   /** Sets a key to a value. `kv-codec.ts` decodes this command and `kvDeleted`. */
   kvPut: 12,
   kvDeleted: 13,
-  /** Removes a namespace that has no keys, with its tombstones. Needs feature level 4. */
+  /** Removes a namespace that has no keys, with its tombstones. */
   namespaceRemoved: 14,
   /** Describes a batch of records of one partition. The records themselves are in the data section of the log entry. */
   chunk: 16,
@@ -48,16 +48,16 @@ export const COMMAND = {
   remembered: 17,
   /** Raises the feature level (`features.ts`): from this log entry on, commands of that level may follow. */
   featureLevel: 18,
-  /** Deletes a consumer group's committed offset in a partition. Needs feature level 1. */
+  /** Deletes a consumer group's committed offset in a partition. */
   groupDeleted: 19,
   /**
-   * Sets a consumer group's committed offset, even to a lower one: older commits do not count. Needs feature level 2. In
+   * Sets a consumer group's committed offset, even to a lower one: older commits do not count. In
    * full and incremental state snapshots it also stands for a group that was deleted and has committed again since.
    */
   groupReset: 20,
-  /** Like `groupReset`, but the offset may lie past the partition's end, and has a note. Needs feature level 3. */
+  /** Like `groupReset`, but the offset may lie past the partition's end, and has a note. */
   groupPositioned: 21,
-  /** Creates or configures a work queue (`queue.ts`). Queues and topics share one sequence of ids. Needs feature level 2. */
+  /** Creates or configures a work queue (`queue.ts`). Queues and topics share one sequence of ids. */
   queueSet: 24,
   queueDeleted: 25,
   /** A work queue's next unread offset in a partition, and the number of messages there that failed for good. */
@@ -65,7 +65,7 @@ export const COMMAND = {
   /** `messageHeld`: a queue message was leased or deferred. `messageSettled`: the queue has finished with a message. */
   messageHeld: 27,
   messageSettled: 28,
-  /** Set and remove the value of a key in one of the tables of `keyed-commands.ts`. They need feature level 3. */
+  /** Set and remove the value of a key in one of the tables of `keyed-commands.ts`. */
   keyedSet: 32,
   keyedRemoved: 33,
 } as const;
@@ -78,7 +78,7 @@ export const CHUNK_BODY_BYTES = 28;
 export const CHUNK_COMMAND_BYTES = COMMAND_HEADER_BYTES + CHUNK_BODY_BYTES;
 /** Size of the field that the `chunk` command of a whole batch adds: the bytes of its opened records. */
 export const BATCH_FIELD_BYTES = 4;
-/** Added to that field from feature level 6 on. The checksum is then inverted, so that older releases report the batch as damaged. */
+/** Added to that field. The checksum is then inverted, so that the offline tools of 0.5.0 report the batch as damaged. */
 export const BATCH_GUARD = 2 ** 31;
 /** Size of the fields before the metadata in the body of a `groupPositioned` command. */
 export const POSITIONED_FIXED_BYTES = 22;
@@ -100,7 +100,7 @@ export type ControlCommand =
       readonly idempotencyTtlMs: number;
       readonly idempotencyKeysMax: number;
     }
-  /** Creates a topic. For an existing topic, raises its number of partitions (feature level 1). */
+  /** Creates a topic. For an existing topic, raises its number of partitions. */
   | {
       readonly kind: "topicCreated";
       readonly topicId: number;

@@ -1,4 +1,4 @@
-// The keyed value with which the leader controls compaction by key in one partition. It needs `FEATURE.keyCompaction`. A node
+// The keyed value with which the leader controls compaction by key in one partition. A node
 // removes records of a partition only once this value exists, so a partition without it has no holes.
 //
 //   compactionMarks   no key   value: clean to u64 | clean at ms u64 | purge to u64 | removed bytes u64
@@ -17,7 +17,7 @@ export interface CompactionMarks {
   readonly purgeTo: number;
   /** By how much the partition in the leader's files is smaller than the bytes written minus the bytes below its start offset. */
   readonly removedBytes: number;
-  /** The first `cleanTo` with `FEATURE.freedRanges`, or 0. Files that are less clean may come from a version that left aborted records. */
+  /** The first `cleanTo` whose cycle frees aborted ranges, or 0. Files that are less clean may come from a version that left aborted records. */
   readonly thoroughFrom: number;
   /** The ranges that end at or below this offset are aborted, and every member has removed their records. */
   readonly releasedTo: number;

@@ -1,4 +1,4 @@
-// The keyed value of a dead job that its queue keeps, because it has no dead-letter topic. Needs `FEATURE.queueVerbs`.
+// The keyed value of a dead job that its queue keeps, because it has no dead-letter topic.
 //
 //   key: see `job-key.ts`        value: time u64 | attempts u16 | reason as UTF-8 [| 0xff | stack trace as UTF-8]
 

@@ -32,7 +32,6 @@ export const ERROR_CODES = [
   "partition_reassigned",
   "change_in_progress",
   "confirmation_needed",
-  "upgrade_pending",
   "redirect_to_leader",
   "offset_out_of_range",
   "payload_too_large",

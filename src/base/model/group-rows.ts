@@ -1,5 +1,4 @@
-// The keyed values in which the log keeps the members of groups: a head for each group, and rows for each member. They need
-// `FEATURE.storedGroups`. A group of Kafka belongs to the cluster, and a group of HTTP members to its topic.
+// The keyed values in which the log keeps the members of groups: a head for each group, and rows for each member. A group of Kafka belongs to the cluster, and a group of HTTP members to its topic.
 //
 //   key    name length u16 | group name | part u8 | member id
 //   head   kind u8 | log id 8 | sum of the checksums of the other rows u32 | state of the group

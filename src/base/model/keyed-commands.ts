@@ -88,7 +88,7 @@ interface EncodedCommand {
   readonly partition: number;
 }
 
-/** The command that replaces the settings of a topic. Needs `FEATURE.kafka`. */
+/** The command that replaces the settings of a topic. */
 export const topicConfigured = (topicId: number, settingsText: string): KeyedCommand => ({
   kind: "keyedSet",
   table: KEYED_TABLE.topicConfigured,

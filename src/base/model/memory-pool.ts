@@ -215,8 +215,6 @@ export class MemoryPool {
   /** The bytes of each owner now, the largest first. */
   owners(): (readonly [owner: string, bytes: number])[] {
     const owners = Array.from(this.#owners, ([name, bytes]) => [name, bytes()] as const);
-    // Dashboards of 0.7.0 may select this series. Code is part of `measuredBytes`.
-    owners.push(["code", 0]);
     return owners.sort(([, one], [, other]) => other - one);
   }
 

@@ -1,4 +1,4 @@
-// The keyed commands that record which records are in packs in the bucket. They need `FEATURE.packs`.
+// The keyed commands that record which records are in packs in the bucket.
 //
 //   packStored    key: first number u64    value: last number u64 | writer 8 | cluster id 16
 //   packedUpTo    no key                   value: next offset u64 | stored bytes below it u64 | time of the last batch u64

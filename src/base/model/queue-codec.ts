@@ -25,7 +25,7 @@ export const HELD = {
   again: 0,
   /** The queue reads the job for the first time. */
   first: 1,
-  /** The queue has passed the job, and does not track it. Needs feature level 3. */
+  /** The queue has passed the job, and does not track it. */
   back: 2,
 } as const;
 
@@ -49,9 +49,9 @@ export const SETTLED = {
   dead: 1,
   /** The job's record was deleted from its topic. */
   lost: 2,
-  /** An operator has discarded it. Needs `FEATURE.queueAdmin`. */
+  /** An operator has discarded it. */
   discarded: 3,
-  /** A newer job of its key is leased in its place, by the same entry. Needs `FEATURE.queueVerbs`. */
+  /** A newer job of its key is leased in its place, by the same entry. */
   merged: 4,
 } as const;
 

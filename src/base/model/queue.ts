@@ -14,20 +14,20 @@ export interface QueueSettings {
   readonly deadLetter: string;
   /** Present if retention must keep the records that the queue has not settled. */
   readonly isRetaining?: true | undefined;
-  /** An attempt ends after this time, however often it is extended. It needs `FEATURE.queueAdmin`, like the following. */
+  /** An attempt ends after this time, however often it is extended. */
   readonly timeoutMs?: number | undefined;
   /** At most `max` jobs are leased within any `perMs`. */
   readonly rate?: { readonly max: number; readonly perMs: number } | undefined;
   readonly isPaused?: true | undefined;
   /** The keys whose jobs are not leased, in base64, sorted. */
   readonly pausedKeys?: readonly string[] | undefined;
-  /** Of the due jobs of a key, only the newest is leased. It needs `FEATURE.queueVerbs`, like the following. */
+  /** Of the due jobs of a key, only the newest is leased. */
   readonly isCoalescing?: true | undefined;
   /** If set, only jobs whose key begins with this header's value and a slash are merged. */
   readonly coalesceHeader?: string | undefined;
   /** At most so many jobs have a lease at one time. */
   readonly leasedMax?: number | undefined;
-  /** Present if a request has turned `retain` off. It needs `FEATURE.lossyQueues`, like the following. */
+  /** Present if a request has turned `retain` off. It needs `FEATURE.lossyQueues`. */
   readonly mayLoseUnfinished?: true | undefined;
   /** Present if a request has turned the dead-letter topic off. */
   readonly mayLoseDead?: true | undefined;
@@ -77,7 +77,7 @@ export interface TrackedJob {
    * tracking them. So a stuck key takes no memory for its backlog. A head has never been leased.
    */
   readonly followers: number | undefined;
-  /** The last attempt has ended by expiry, as when the job kills its worker. Needs `FEATURE.queueVerbs`, like the next two. */
+  /** The last attempt has ended by expiry, as when the job kills its worker. */
   readonly hasExpired: boolean;
   readonly isRedriven: boolean;
   /** It is discarded when its lease ends. */
@@ -140,7 +140,7 @@ export const NOT_BEFORE_HEADER = "not-before-ms";
 
 /** Maximum length of a dead job's reason, and of its stack trace. Longer ones are truncated. */
 export const REASON_CHARS_MAX = 4000;
-/** The same below feature level 6, so a letter that fitted its topic then still does. */
+/** The same in the brief form of a letter, for a topic that takes no larger one. */
 export const BRIEF_REASON_CHARS_MAX = 1000;
 /** A letter with more headers is written in brief, so that a program can still pass them on in a URL of 16 KiB. */
 export const LETTER_HEADERS_BYTES_MAX = 12_288;

@@ -27,7 +27,7 @@ export const RECORD_IS_NULL = 8;
 export const RECORD_HAS_EVENT_TIME = 16;
 /** Flag in an encoded record: the value of a header is null. The lengths of header values are one higher, and 0 is null. */
 export const RECORD_HAS_NULL_HEADERS = 32;
-/** Flag in an encoded record: it names the codec of its producer's batch, but is not compressed. Needs `FEATURE.recordCodecs`. */
+/** Flag in an encoded record: it names the codec of its producer's batch, but is not compressed. */
 export const RECORD_HAS_CODEC = 128;
 /** The first byte of a hole. Holes occur in archives only, never in log entries. A record with this bit is damaged. */
 export const RECORD_HOLE = 64;
@@ -82,12 +82,12 @@ export function putEventTime(bytes: Uint8Array, at: number, timeMs: number): num
   return at + EVENT_TIME_BYTES;
 }
 
-/** What a record can have besides the bytes of its key, headers and value. Needs `FEATURE.exactRecords`. */
+/** What a record can have besides the bytes of its key, headers and value. */
 export interface RecordTraits {
   readonly isNull: boolean;
   /** Whether the headers are encoded as `RECORD_HAS_NULL_HEADERS` says. */
   readonly hasNullHeaders: boolean;
-  /** -1: none. Other negative times lie before 1970, and need `FEATURE.exactSettings`. */
+  /** -1: none. Other negative times lie before 1970. */
   readonly eventTimeMs: number;
 }
 

@@ -1,6 +1,6 @@
-// The messages with which a follower has the leader carry out a request of a Kafka client. From feature level 4 on.
+// The messages with which a follower has the leader carry out a request of a Kafka client.
 
-import { isPatterns, isRights, type Rights } from "./rights.ts";
+import { isRights, type Rights } from "./rights.ts";
 
 /** A request, and what its client's token permits. The token itself stays on the follower. */
 export interface RelayedRequest {
@@ -9,11 +9,9 @@ export interface RelayedRequest {
   readonly version: number;
   /** The request without its header, in base64. */
   readonly body: string;
-  /** Version 0.4.0 neither sends nor reads them: it goes by `access` and `topics`. */
-  readonly rights?: Rights | undefined;
-  readonly access: "read" | "write" | "full";
-  /** The topics on which the client has `access`, like `orders.*`; undefined for all. */
-  readonly topics: readonly string[] | undefined;
+  readonly rights: Rights;
+  /** It has no effect, but 0.9.0 drops a request without it. */
+  readonly access: "read";
 }
 
 /** A control message of the relay. A reply is in base64, and missing if the node has declined the request. */
@@ -32,13 +30,11 @@ export function isRelayMessage(said: object): said is RelayMessage {
   if (typeof id !== "string") return false;
   if (kind === "kafkaReply") return reply === undefined || typeof reply === "string";
   const given = (request ?? {}) as Partial<RelayedRequest>;
-  const { key, version, body, rights, access, topics = [] } = given;
+  const { key, version, body, rights } = given;
   return (
     kind === "kafkaRequest" &&
     [term, key, version].every(Number.isSafeInteger) &&
     typeof body === "string" &&
-    (access === "read" || access === "write" || access === "full") &&
-    isPatterns(topics) &&
-    (rights === undefined || isRights(rights))
+    isRights(rights)
   );
 }

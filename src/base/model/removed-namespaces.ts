@@ -29,7 +29,7 @@ const PLACE: KeyedAddress = {
 };
 const NONE: RemovedNamespaces = { floor: 0, index: 0, idMax: 0 };
 
-/** The command that belongs into each entry with a `namespaceRemoved` command. Needs `FEATURE.namespaceRemoval`. */
+/** The command that belongs into each entry with a `namespaceRemoved` command. */
 export const namespacesRemoved = ({ floor, index, idMax }: RemovedNamespaces): KeyedCommand => ({
   kind: "keyedSet",
   ...PLACE,

@@ -1,4 +1,4 @@
-// The keyed values that `ayder repair` leaves in the log. They need `FEATURE.repairs`.
+// The keyed values that `ayder repair` leaves in the log.
 //
 //   of the cluster    16 random bytes, by which the log id differs from the cluster id
 //   of a partition    the plain bytes that it has lost, f64

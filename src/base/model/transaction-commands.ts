@@ -1,4 +1,4 @@
-// The keyed values of Kafka's transactions in the log. They need `FEATURE.loggedTransactions`. Keys are big-endian, so that
+// The keyed values of Kafka's transactions in the log. Keys are big-endian, so that
 // state files have them in order. A range whose transaction has no value is aborted: lost state hides records.
 //
 //   transaction        key: number u64            value: start ms u64 | log id 8 | is committed u16 | id as UTF-8
@@ -107,7 +107,7 @@ export const transactionRemoved = (number: number): KeyedCommand =>
 
 /**
  * The command that goes with the removal of a committed transaction, and changes no state. A delta keeps only the last command of
- * a key, and so could not tell that removal from an abort. Needs `FEATURE.notedCommits`.
+ * a key, and so could not tell that removal from an abort.
  */
 export const commitNoted = (number: number): KeyedCommand =>
   commandOf(transactionAddress(keyOf(number, Uint8Array.of(1))), undefined);

@@ -3,10 +3,10 @@
 //   key:   the id, or its full name (`scopes.ts`), as UTF-8
 //   value: time u64 | producer id u64 | replaced producer id + 1 u64 | timeout u32 | epoch u16 | replaced epoch u16 |
 //          phase u8 | flags u8 | more | log tag | claim | scope as UTF-8
-//   more:  only with flag 1, from `FEATURE.loggedTransactions` on:
+//   more:  only with flag 1:
 //          transaction u64 | committed producer id + 1 u64 | committed epoch u16
-//   log tag: 8 bytes, only with flag 4, from `FEATURE.taggedIds` on
-//   claim: only with flag 32, from `FEATURE.idClaims` on:
+//   log tag: 8 bytes, only with flag 4
+//   claim: only with flag 32:
 //          rank u32 | topics u16 | reach bytes u16 | each topic's id u32 | reach as UTF-8
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
@@ -60,11 +60,11 @@ export interface IdState extends ProducerEpoch {
   /** The run that may ask for this epoch: it has asked before, or its transaction has timed out. Its producer id is -1 if there is none. */
   readonly replaced: ProducerEpoch;
   /**
-   * The scope of the token that created the id or last wrote with it, as `scopeTextOf` gives it. Below `FEATURE.scopedIds`, and in ids from then, it is
+   * The scope of the token that created the id or last wrote with it, as `scopeTextOf` gives it. In ids of 0.3.0 it is
    * the `Grant.scopeName`, which does not tell a prefix from a name.
    */
   readonly scope: string;
-  /** The number of the open transaction; 0 if there is none, or if it waits in the leader's memory. */
+  /** The number of the open transaction; 0 if there is none, or if a leader of 0.3.0 had it in its memory. */
   readonly transaction: number;
   /** The run that ended the id's last transaction, if that was a commit. It may repeat the request, even when it is fenced. */
   readonly committed: ProducerEpoch;
@@ -123,8 +123,8 @@ export const placeOfId = (id: string): KeyedAddress => ({
 
 /**
  * Encodes the value of an id.
- * @param hasMore Whether the level has `FEATURE.loggedTransactions`.
- * @param logTag `logTagOf` this log, if the level has `FEATURE.taggedIds`.
+ * @param hasMore False only for a stored value that keeps its form.
+ * @param logTag `logTagOf` this log; undefined likewise.
  */
 export function encodeIdState(state: IdState, hasMore: boolean, logTag?: string): Uint8Array {
   const claim = logTag === undefined ? undefined : state.claim;

@@ -44,7 +44,7 @@ export interface ClusterView {
 export interface Resources {
   readonly diskBytes: number;
   readonly diskFreeBytes?: number | undefined;
-  /** The mean time of its recent log writes. Versions up to 0.8.0 send none. */
+  /** The mean time of its recent log writes. */
   readonly diskWriteMs?: number | undefined;
   readonly memoryBytes: number;
   readonly memoryBytesMax: number;
@@ -69,7 +69,6 @@ export interface Vitals {
   readonly problems: readonly Problem[];
   /** Groups that have just read at this node, and have never committed. */
   readonly newReaders?: readonly (readonly [topicId: number, group: string])[];
-  /** Versions up to 0.5.0 neither send nor read it. */
   readonly holders?: HoldersDigest | undefined;
   /** Only from the leader. */
   readonly cluster?: ClusterView | undefined;

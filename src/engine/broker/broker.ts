@@ -39,12 +39,7 @@ import { groupServicesOf } from "./groups/group-services.ts";
 import type { KafkaGroupApi } from "./groups/kafka-groups.ts";
 import { NewReaders } from "./groups/new-readers.ts";
 import { HookReceiver } from "./hooks.ts";
-import {
-  BrokerNumbers,
-  type KafkaBrokers,
-  type KafkaNumbers,
-  type ListenerGaps,
-} from "./kafka/broker-numbers.ts";
+import { BrokerNumbers, type KafkaBrokers, type KafkaNumbers } from "./kafka/broker-numbers.ts";
 import { KafkaTransactions } from "./kafka/kafka-transactions.ts";
 import { EncodedProducer } from "./kafka/produce-encoded.ts";
 import { Relay } from "./kafka/relay.ts";
@@ -391,13 +386,9 @@ export class Broker {
     return this.#numbers.numbers();
   }
 
-  /** Whether clients of named listeners can be told addresses. */
-  get servesNamedListeners(): boolean {
-    return this.#numbers.servesNamed;
-  }
-
-  listenerGaps(): ListenerGaps {
-    return this.#numbers.gaps();
+  /** The listeners for Kafka that other members have, and this node lacks. */
+  missingListeners(): readonly string[] {
+    return this.#numbers.missing();
   }
 
   /**

@@ -5,7 +5,6 @@ import { decodeLatin1 } from "../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { encodeCommand, putCommand } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import { type PlainRecord, requestFor } from "../../base/model/produce.ts";
 import type { SharedLimit, Shares } from "../../base/model/shares.ts";
 import { Batcher, type Pending, type Replica } from "../replica/mod.ts";
@@ -13,11 +12,6 @@ import { type EventLocation, eventKept, noSuchTopic, type Topic } from "../topic
 import { nextPartition } from "./produce.ts";
 import type { RecordRules } from "./record-rules.ts";
 import type { BrokerTuning } from "./tuning.ts";
-
-const TOO_EARLY = refuse(
-  "upgrade_pending",
-  "Cannot receive webhooks yet: some nodes of the cluster run an older version that does not support them",
-);
 
 /** An event whose signature is verified. */
 export interface HookEvent {
@@ -95,15 +89,13 @@ export class HookReceiver {
   /** Stores an event, unless it is a repeat. Either way, resolves when its record is committed. */
   receive(event: HookEvent): Promise<Received> {
     const { callbacks, gate, state } = this.#replica;
-    const refusal =
-      gate.retryRefusal ?? (state.featureLevel < FEATURE.hooks ? TOO_EARLY : undefined);
+    const refusal = gate.retryRefusal;
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
     const topic = state.byName(event.topic);
     if (topic === undefined || topic.isBeingDeleted)
       return Promise.resolve(fail(noSuchTopic(event.topic)));
-    const hasDeliveries = state.featureLevel >= FEATURE.hookDeliveries;
-    const key = (hasDeliveries && event.delivery) || event.digest;
-    const checksum = hasDeliveries ? (event.checksum ?? 0) : 0;
+    const key = event.delivery ?? event.digest;
+    const checksum = event.checksum ?? 0;
     // An event that is remembered without a delivery id may have had this one.
     for (const known of new Set([key, event.digest])) {
       // An expired event counts until its removal is applied, so that no removal can follow the event's next command.

@@ -6,7 +6,6 @@ import { encodeText } from "../../base/lib/bytes.ts";
 import { Fingerprint, hash32 } from "../../base/lib/checksum.ts";
 import { newRemembered, putRemembered, type Remembered } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import { DUPLICATE, NO_ENTRY, SYNCED } from "../../base/model/produce.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import type { Replica } from "../replica/mod.ts";
@@ -16,21 +15,17 @@ import { KeyWindow } from "../topics/mod.ts";
 const REMEMBERED_BYTES = 48;
 
 /** The first scope id of key-value namespaces. Each idempotency key belongs to a scope; a topic's scope is its id. */
-const NAMESPACE_SCOPES = 0x80_00_00_00;
+export const NAMESPACE_SCOPES = 0x80_00_00_00;
 /** Idempotency keys are unique within a scope, such as a topic. This is the id of the scope that all transactions share. */
 export const TRANSACTION_SCOPE = 0xff_ff_ff_ff;
 /** Half of the scopes of namespaces belong to ids, and half to names. */
-const SCOPES_OF_IDS = 0x40_00_00_00;
+export const SCOPES_OF_IDS = 0x40_00_00_00;
 
 /** An idempotency key as it is stored. */
 export interface ScopedKey {
   readonly scope: number;
   readonly key: Uint8Array;
 }
-
-/** The scope of a namespace's idempotency keys below `FEATURE.namespaceRemoval`. Higher ids come after that level, and have no keys. */
-export const namespaceScope = (namespaceId: number): number =>
-  NAMESPACE_SCOPES + (namespaceId < SCOPES_OF_IDS ? namespaceId : 0);
 
 /** An idempotency key that outlives the removal of its namespace. Names may share a scope, so the key begins with the name. */
 export function namedKey(namespace: string, key: Uint8Array): ScopedKey {
@@ -88,14 +83,6 @@ export class Idempotency {
     this.#underWay = new KeyWindow(replica.state.tuning);
     const all = Number.MAX_SAFE_INTEGER;
     replica.leadership.onEnd(() => this.#underWay.trim(all, all));
-  }
-
-  /**
-   * Whether a new fingerprint must include the headers of a trace: a leader of 0.4.0 would not recognise a repeat otherwise.
-   * Keys outlast a change of the level, so a repeat is compared in both forms.
-   */
-  get printsTraces(): boolean {
-    return this.#replica.state.featureLevel < FEATURE.untracedPrints;
   }
 
   /**

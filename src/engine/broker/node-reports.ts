@@ -1,6 +1,5 @@
 // Shows the monitor the condition of this node, and carries its reports to and from the other nodes.
 
-import { FEATURE } from "../../base/model/features.ts";
 import type { Vitals } from "../../base/model/vitals.ts";
 import type { Broker } from "./broker.ts";
 
@@ -47,12 +46,10 @@ export class NodeReports {
   /** Sends this node's report to its peers, with the new groups that have read here. */
   tell(report: Vitals): void {
     const vitals = { ...report, newReaders: this.#broker.newReaders.takeUntold() };
-    const { consensus, membership, settings } = this.#broker.replica;
-    // A node of a lower level would log each report as malformed.
-    if (settings.clusterLevel >= FEATURE.vitals)
-      for (const { nodeId } of membership.members)
-        if (nodeId !== consensus.self.nodeId && consensus.transport.link(nodeId).isConnected)
-          consensus.sendControl(nodeId, { kind: "vitals", vitals });
+    const { consensus, membership } = this.#broker.replica;
+    for (const { nodeId } of membership.members)
+      if (nodeId !== consensus.self.nodeId && consensus.transport.link(nodeId).isConnected)
+        consensus.sendControl(nodeId, { kind: "vitals", vitals });
   }
 
   /** Passes on the reports that have arrived since the last call. */

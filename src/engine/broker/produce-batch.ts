@@ -51,8 +51,6 @@ export class BatchProducer {
     if (closed !== undefined) return closed;
     const topic = state.byId(batch.topicId);
     if (topic === undefined || topic.isBeingDeleted) return refuse("topic_not_found");
-    const early = batch.records.some(hasTraits) ? this.#producer.rules.levelRefusal() : undefined;
-    if (early !== undefined) return early;
     const key = batch.idempotencyKey;
     if (topic.mode === "rocket")
       return key === undefined
@@ -64,7 +62,7 @@ export class BatchProducer {
     this.#keys.guard.beforeKeys(keys);
     if (key !== undefined) {
       // Hashing the body is much faster than hashing its records, so only a batch with a trace pays for that.
-      const isByBody = this.#keys.printsTraces || !batch.records.some(isTraced);
+      const isByBody = !batch.records.some(isTraced);
       this.#print(batch, isByBody);
       const printOther = (): void => this.#print(batch, !isByBody);
       const repeat = (detail: Uint8Array): void => note(decodeResults(detail, batch, topic));

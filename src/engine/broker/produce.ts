@@ -119,7 +119,7 @@ export class Producer {
    */
   earlier(request: ProduceRequest): Readonly<Remembered> | undefined {
     if (request.idempotencyKey === undefined) return undefined;
-    this.#print(request, request.partition, this.#keys.printsTraces);
+    this.#print(request, request.partition, false);
     return this.#keys.find(request.topicId, request.idempotencyKey, request.partition);
   }
 
@@ -136,12 +136,12 @@ export class Producer {
     if (this.#keys.isSame(known)) return DUPLICATE.yes;
     // The original request may have named this partition or left the choice to the broker: compare its fingerprint with both variants.
     const other = request.partition >= 0 ? -1 : known.partition;
-    const { printsTraces } = this.#keys;
-    if (this.#matches(known, request, other, printsTraces)) return DUPLICATE.yes;
+    if (this.#matches(known, request, other, false)) return DUPLICATE.yes;
+    // A stored key of an early release has a fingerprint with the headers of a trace.
     if (
       request.headers !== undefined &&
-      (this.#matches(known, request, request.partition, !printsTraces) ||
-        this.#matches(known, request, other, !printsTraces))
+      (this.#matches(known, request, request.partition, true) ||
+        this.#matches(known, request, other, true))
     )
       return DUPLICATE.yes;
     // A refusal loses no record.

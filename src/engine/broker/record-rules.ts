@@ -1,18 +1,12 @@
-// What the settings of a topic and the feature level demand of records that the node encodes itself: those of a produce
+// What the settings of a topic demand of records that the node encodes itself: those of a produce
 // request, a batch, a transaction or a dead letter.
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import type { PlainRecord, ProduceRequest } from "../../base/model/produce.ts";
 import { type RecordTraits, traitsOf } from "../../base/model/record.ts";
 import type { Replica } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 import type { TimeLeads } from "./time-leads.ts";
-
-const TOO_EARLY = refuse(
-  "upgrade_pending",
-  "Cannot store null values and event times yet: some nodes of the cluster run an older version that does not support them",
-);
 
 /** Checks records on the leader, and adds them to the log entry being built. */
 export class RecordRules {
@@ -30,12 +24,7 @@ export class RecordRules {
     const bytes = topic.settings.batchBytesMax === Infinity ? 0 : largestOf(request);
     const refusal = settingsRefusal(topic, key, bytes);
     if (refusal !== undefined || traits === undefined) return refusal;
-    return this.levelRefusal() ?? this.timeRefusal(topic, traits);
-  }
-
-  /** The refusal of records with traits, while older nodes would take them for damage. */
-  levelRefusal(): Refusal | undefined {
-    return this.#replica.state.featureLevel < FEATURE.exactRecords ? TOO_EARLY : undefined;
+    return this.timeRefusal(topic, traits);
   }
 
   /** The refusal of an event time that is too far from `nowMs`, or from the log's time. */

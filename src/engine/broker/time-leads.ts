@@ -4,13 +4,7 @@
 
 import { ByteWriter, viewOf } from "../../base/lib/bytes.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { FEATURE } from "../../base/model/features.ts";
-import {
-  KEYED_TABLE,
-  LEAD_MS_DEFAULT,
-  LEAD_MS_MIN,
-  NO_KEY,
-} from "../../base/model/keyed-commands.ts";
+import { KEYED_TABLE, LEAD_MS_MIN, NO_KEY } from "../../base/model/keyed-commands.ts";
 import { EVENT_TIME_MS_MAX } from "../../base/model/record.ts";
 import type { Pending, Replica } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
@@ -50,10 +44,8 @@ export class TimeLeads {
     nowMs?: number,
   ): Refusal | undefined {
     if (earliestMs === -1 && latestMs === -1) return undefined;
-    const { state, writes } = this.#replica;
-    const clockMs = nowMs ?? writes.entryMs;
-    const isExact = state.featureLevel >= FEATURE.exactSettings;
-    const aheadMsMax = isExact ? settings.aheadMsMax : LEAD_MS_DEFAULT;
+    const clockMs = nowMs ?? this.#replica.writes.entryMs;
+    const { aheadMsMax } = settings;
     if (latestMs - clockMs > aheadMsMax)
       return refuse(
         "event_time_ahead",
@@ -63,11 +55,6 @@ export class TimeLeads {
       return refuse(
         "event_time_ahead",
         `The event time is ${latestMs}: the limit is ${EVENT_TIME_MS_MAX}`,
-      );
-    if (earliestMs < -1 && !isExact)
-      return refuse(
-        "event_time_behind",
-        `Cannot store the event time ${earliestMs} yet: some nodes of the cluster run an older version that does not support it`,
       );
     if (earliestMs === -1 || clockMs - earliestMs <= settings.behindMsMax) return undefined;
     return refuse(

@@ -4,7 +4,6 @@
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type ControlCommand, RETENTION_ALL_PARTITIONS } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import { topicConfigured } from "../../base/model/keyed-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
@@ -29,7 +28,6 @@ import {
   type Topic,
   type TopicRequest,
   topicExists,
-  UNNAMED_PARTITIONER,
 } from "../topics/mod.ts";
 import type { ControlLimits, Controls } from "./controls.ts";
 import { partsByName } from "./owned.ts";
@@ -61,14 +59,6 @@ type Decided<T> = Result<
 const CONTROL_BYTES = 48;
 
 const invalid = (message: string) => fail(refuse("invalid_parameter", message));
-
-const tooEarly = (act: string) =>
-  fail(
-    refuse(
-      "upgrade_pending",
-      `Cannot ${act} yet: some nodes of the cluster run an older version that does not support it`,
-    ),
-  );
 
 /** What a dry run would have added. A run counts on in it, so that the next one finds the limits as if it were done. */
 interface Added {
@@ -140,8 +130,6 @@ export class TopicChanges {
       ({ name, changesOf, replicas }) => {
         const topic = this.#replica.state.byName(name);
         if (topic === undefined) return fail(noSuchTopic(name));
-        if (replicas !== undefined && this.#replica.state.featureLevel < FEATURE.exactSettings)
-          return tooEarly("change the replication factor");
         const changes = changesOf(topic);
         if (!changes.ok) return changes;
         const { partitioner } = topic.settings;
@@ -199,9 +187,7 @@ export class TopicChanges {
 
   #new(request: TopicRequest, topicId: number, partitions: number): Decided<CreatedTopic> {
     const { name, ttlMs = 0, maxBytes = 0, defaults } = request;
-    // Below this level the log cannot store a hash, and a topic without one has xxhash32.
-    const mayChoose = this.#replica.state.featureLevel >= FEATURE.kafka;
-    const partitioner = request.partitioner ?? (mayChoose ? "murmur2" : UNNAMED_PARTITIONER);
+    const partitioner = request.partitioner ?? "murmur2";
     const mode = request.mode ?? defaults?.mode ?? "sealed";
     const blank = { id: topicId, name, mode, settings: NO_SETTINGS, rule: NO_RULE };
     const changes = request.settings ?? new Map();
@@ -238,7 +224,6 @@ export class TopicChanges {
       return request.expects === "smaller"
         ? invalid(`Topic ${name} has ${partitions} partitions: their number can only grow`)
         : succeed({ outcome, commands: [] });
-    if (this.#replica.state.featureLevel < FEATURE.topicGrowth) return tooEarly("add partitions");
     const grown = { topicId, partitions, mode: modeNumber(mode), createdMs, name };
     return succeed({ outcome, commands: [{ kind: "topicCreated", ...grown }], partitionsAdded });
   }
@@ -262,7 +247,7 @@ export class TopicChanges {
     const partition = RETENTION_ALL_PARTITIONS;
     if (ttlMs !== topic.rule.ttlMs || maxBytes !== topic.rule.maxBytes)
       commands.push({ kind: "retentionSet", topicId, partition, ttlMs, maxBytes });
-    const notes = this.#replica.state.featureLevel >= FEATURE.exactSettings && {
+    const notes = {
       ...changeNotes(settings.notes, changed.value.rule, changes),
       ...(replicas !== undefined && { replicas: `${replicas}` }),
     };
@@ -270,8 +255,6 @@ export class TopicChanges {
     const before = { ...settings.named, ...settings.notes };
     if (text === settingsTextOf(settings.partitioner, before, mayHaveHoles))
       return succeed(commands);
-    if (this.#replica.state.featureLevel < FEATURE.kafka)
-      return tooEarly("store the settings of a topic");
     return succeed([...commands, topicConfigured(topicId, text)]);
   }
 

@@ -111,9 +111,9 @@ export class Transactions {
     const { idempotencyKey, produce, kv, expect } = transaction;
     if (idempotencyKey !== undefined) {
       this.#keys.guard.beforeKeys(1);
-      const { printsTraces } = this.#keys;
-      this.#print(transaction, printsTraces);
-      const printOther = (): void => this.#print(transaction, !printsTraces);
+      this.#print(transaction, false);
+      // A stored key of an early release has a fingerprint with the headers of a trace.
+      const printOther = (): void => this.#print(transaction, true);
       const onDuplicate = (detail: Uint8Array): void => note(decodeOutcome(detail));
       if (this.#keys.isKnown(waiter, TRANSACTION_SCOPE, idempotencyKey, onDuplicate, printOther))
         return undefined;
@@ -141,7 +141,7 @@ export class Transactions {
       const refusal = this.#commitRefusal(commit);
       if (refusal !== undefined) return this.#refuse(waiter, refusal, "commit", commit.part ?? i);
     }
-    // A message that is named twice is acknowledged once: a node of version 0.2.0 stops at an entry that settles it twice.
+    // A message that is named twice is acknowledged once.
     const acked = new Map<string, JobInQueue>();
     for (const [i, ack] of transaction.settle.entries()) {
       const held = this.#deps.queues.leasedJob(ack);

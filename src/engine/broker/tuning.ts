@@ -208,8 +208,8 @@ export interface BrokerTuning {
   readonly transactionMsMax: number;
   /** A new leader gives each open transaction at least this many more milliseconds. */
   readonly transactionGraceMs: number;
-  /** Maximum memory of all open transactions: their positions, and below `FEATURE.loggedTransactions` their records. */
-  readonly stagedBytesMax: number;
+  /** Maximum memory of all open transactions with their positions. */
+  readonly transactionBytesMax: number;
   /** Maximum number of ranges of offsets that belong to open and aborted transactions. */
   readonly transactionRangesMax: number;
   /** The ranges that a topic may have although others have reached that limit. */
@@ -231,8 +231,6 @@ export interface BrokerTuning {
   /** Number of transactional ids, and their bytes, beyond which the leader forgets the oldest ended ones. */
   readonly transactionalIdsMax: number;
   readonly transactionalIdsBytesMax: number;
-  /** That number below `FEATURE.loggedTransactions`. */
-  readonly stagedIdsMax: number;
   /** Most ended transactional ids in a list. */
   readonly listedIdsMax: number;
   readonly transactionalIdBytesMax: number;
@@ -383,7 +381,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   timeMarkBytesMin: 1 << 20,
   timeMarksMax: 256,
   transactionMsMax: 900_000,
-  stagedBytesMax: 64 << 20,
+  transactionBytesMax: 64 << 20,
   transactionGraceMs: 60_000,
   transactionRangesMax: 2_000_000,
   topicRangesReserved: 10_000,
@@ -396,7 +394,6 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   hookBodiesMax: 10_000,
   transactionalIdsMax: 1_000_000,
   transactionalIdsBytesMax: 112 << 20,
-  stagedIdsMax: 10_000,
   listedIdsMax: 20_000,
   transactionalIdBytesMax: 512,
   idTopicsMax: 4096,

@@ -61,8 +61,7 @@ export const WAITING_BROKER = {
   relay: { ask: nothing, serve: nothing },
   kafkaBrokers: () => ({ brokers: [], leaderId: -1 }),
   kafkaNumbers: () => ({ brokers: [], leaderId: -1 }),
-  servesNamedListeners: false,
-  listenerGaps: () => ({ missing: [], pending: [] }),
+  missingListeners: () => [],
   writeKey: refusal,
   transact: refusal,
   readKey: refused,
@@ -83,7 +82,7 @@ export const WAITING_BROKER = {
   groupMembers: {
     join: () => fail(REFUSAL),
     assignment: nothing,
-    confirm: nothing,
+    confirm: refused,
     answered: nothing,
     onChange: notCalled,
     keep: refusal,

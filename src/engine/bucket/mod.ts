@@ -9,15 +9,13 @@ export {
   type Heirs,
   isReplaced,
   ownerOf,
-  planTakeOver,
   readHeirs,
-  rehearseTakeOver,
-  takeOver,
 } from "./backup/heirs.ts";
 export { findMissingPacks } from "./backup/named-packs.ts";
 export { namesPacks, type Summary, summaryOf } from "./backup/preview.ts";
 export { rangeText, restoreFrom, type Target } from "./backup/restore.ts";
 export { type BackupLocation, type Contents, contentsOf, rangesOf } from "./backup/stored.ts";
+export { planTakeOver, rehearseTakeOver, takeOver } from "./backup/take-over.ts";
 export { verifyBucket } from "./backup/verify.ts";
 export {
   type BucketSettings,

@@ -27,13 +27,13 @@ import {
   type ControlCommand,
   encodeCommand,
 } from "../../base/model/command-codec.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
   NO_KEY,
   topicConfigured,
 } from "../../base/model/keyed-commands.ts";
+import { OLD_LEVEL } from "../../base/model/legacy.ts";
 import { putMessageSettled, SETTLED } from "../../base/model/queue-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
 import { bytesLost, logMarked } from "../../base/model/repair-commands.ts";
@@ -234,7 +234,7 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
   const save = (): readonly string[] =>
     (behind && options.save?.(leftOutOf(behind, state), report)) ?? [];
   const { parts } = changes;
-  const level = Math.max(state.featureLevel, parts.length > 0 ? FEATURE.repairs : 0);
+  const level = Math.max(state.featureLevel, parts.length > 0 ? OLD_LEVEL.repairs : 0);
   if (level > state.featureLevel) parts.unshift(partOf({ kind: "featureLevel", level }));
   const apply = (): void => {
     if (report.problems.length > 0) rebuild.run({ level, parts, save, report });

@@ -10,7 +10,6 @@ import { GrowingIndex, type SegmentIndex } from "./format/offset-index.ts";
 import {
   CHAIN_START,
   type ChainEnd,
-  ENTRY_HEADER_BYTES,
   type EntryHeader,
   SEGMENT_DATA_START,
   type SegmentHeader,
@@ -139,13 +138,6 @@ export function tailOf(file: LiveSegment): DiskBytes {
 /** Whether a segment contains entries. It has none if the first write after its creation did not fit. */
 export const hasEntries = ({ firstIndex, chain }: LiveSegment): boolean =>
   chain.index >= firstIndex;
-
-/** Whether a segment is one that the repairs up to 0.5.0 wrote for lost records. Only its index and its delta say which. */
-export const isPlaceholder = ({
-  terms,
-  validBytes,
-}: Pick<SealedSegment, "terms" | "validBytes">): boolean =>
-  terms.length === 0 && validBytes === SEGMENT_DATA_START + ENTRY_HEADER_BYTES;
 
 /** The manifest's description of a sealed segment. */
 export const sealedOf = (segment: LiveSegment): SealedSegment => ({

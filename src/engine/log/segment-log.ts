@@ -199,18 +199,14 @@ export class SegmentLog {
     this.onCompacted(this.segments.compacted.index);
   }
 
-  /** Advances the work that frees disk space, which throttles itself. @param allowed What the feature level allows. */
-  reclaim(
-    nowMs: number,
-    floors: Floors,
-    allowed = { compressed: false, sorted: false, inTime: false },
-  ): void {
-    this.#maintenance.allow(allowed);
+  /** Advances the work that frees disk space, which throttles itself. @param mayRewrite If false, files are only compressed. */
+  reclaim(nowMs: number, floors: Floors, mayRewrite = true): void {
     this.#maintenance.reclaim(
       nowMs,
       floors,
       this.probe.writtenBytes,
       this.reader.files.walkedBytes,
+      mayRewrite,
     );
   }
 

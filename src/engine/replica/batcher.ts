@@ -60,8 +60,6 @@ export type LoneRecord = RecordSlice & Pick<OpenChunk, "topicId" | "partition">;
 
 /** Batches requests into log entries, and entries into disk writes. The entry and write being filled are called open. */
 export class Batcher {
-  /** Whether the feature level allows `BATCH_GUARD`. */
-  guardsBatches = false;
   /** Completed batches of log entries that wait to be written to the disk. */
   readonly queue: SealedWrite[] = [];
   /** Number of changes so far, most of which are requests. A rising count shows that more requests are arriving. */
@@ -391,9 +389,7 @@ export class Batcher {
         chunk.count,
         chunk.bytes,
         checksum,
-        chunk.batchBytes > 0 && this.guardsBatches
-          ? chunk.batchBytes + BATCH_GUARD
-          : chunk.batchBytes,
+        chunk.batchBytes > 0 ? chunk.batchBytes + BATCH_GUARD : chunk.batchBytes,
       );
       data += chunk.bytes;
     }

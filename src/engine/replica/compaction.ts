@@ -9,7 +9,6 @@ import {
   marksSet,
   NO_MARKS,
 } from "../../base/model/compaction-marks.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import { bytesBetween, type KeyRule, partitionKey } from "../log/mod.ts";
 import type { Topic, TopicsState } from "../topics/mod.ts";
 import { CleanScan } from "./clean-scan.ts";
@@ -82,7 +81,6 @@ export class Compaction {
   #partitions(): Marked[] {
     const { state } = this.#deps;
     const found: Marked[] = [];
-    if (state.featureLevel < FEATURE.keyCompaction) return found;
     for (const topic of state.compactedTopics()) {
       const { isCompacted } = topic.settings;
       if (topic.mode !== "sealed" || (!isCompacted && topic.marks.size === 0)) continue;
@@ -178,18 +176,17 @@ export class Compaction {
 
   /** Begins a cycle if there are new tombstones, or enough aborted ranges to be worth a rewrite of their files. */
   #nextCycle({ topic, partition, key }: Marked, marks: CompactionMarks): CompactionMarks {
-    const { consensus, state } = this.#deps;
+    const { consensus } = this.#deps;
     const { rangesPerCycleMin } = consensus.tuning;
-    const mayFree = state.featureLevel >= FEATURE.freedRanges;
     const [ranges, end] = [topic.ranges.get(partition), topic.nextOffset[partition] ?? 0];
     const aborted = ranges
       ?.after(marks.thoroughFrom > 0 ? marks.cleanTo : 0)
       .take(rangesPerCycleMin)
       .filter((range) => ranges.isAborted(range) && range.next <= end);
-    const isWorthIt = mayFree && aborted?.toArray().length === rangesPerCycleMin;
+    const isWorthIt = aborted?.toArray().length === rangesPerCycleMin;
     const cleanTo = isWorthIt ? end : consensus.log.keys.progressOf(key).tombstonesTo;
     if (cleanTo <= marks.cleanTo) return marks;
-    const thoroughFrom = marks.thoroughFrom || (mayFree ? cleanTo : 0);
+    const thoroughFrom = marks.thoroughFrom || cleanTo;
     return { ...marks, cleanTo, cleanAtMs: 0, thoroughFrom };
   }
 

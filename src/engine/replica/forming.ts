@@ -9,7 +9,6 @@ import {
   fitsStateFile,
   type Member,
   type Membership,
-  NO_JOINT_FIELDS,
 } from "../../base/model/cluster.ts";
 import { type Disk, hasSetAside, type Identity, joinCluster } from "../log/mod.ts";
 import type { Joining } from "./options.ts";
@@ -170,7 +169,6 @@ export class Forming {
     const membership: Membership = {
       epoch: 1,
       voters: members.map(({ nodeId }) => nodeId),
-      ...NO_JOINT_FIELDS,
       learners: [],
       members,
     };

@@ -2,7 +2,6 @@
 //
 // A node reports its health with its log position, at each change and once a second. An idle node cannot know that its disk hangs,
 // so a leader can also send a probe: the node then saves its Raft state, and reports the probe's number when that is durable.
-// Versions up to 0.8.0 answer no probe and never say that they stop, and those up to 0.7.0 report only a full disk.
 
 import type { Consensus } from "./consensus.ts";
 import type { DiskWatch } from "./disk-watch.ts";
@@ -90,9 +89,9 @@ export class Health {
     this.#consensus.wantTurn();
   }
 
-  /** Whether a peer is fit, and has answered the last probe if its version can. */
+  /** Whether a peer is fit, and has answered the last probe. */
   isProven(nodeId: string): boolean {
-    const { proved = this.#probe } = this.#peer(nodeId).report;
+    const { proved = 0 } = this.#peer(nodeId).report;
     return proved === this.#probe && this.of(nodeId) === "fit";
   }
 
@@ -107,10 +106,10 @@ export class Health {
     return 1 + able.length > membership.voters.length / 2 ? [] : full;
   }
 
-  /** What this node tells a peer. An older leader passes over a stalling node, so a stopping one says that too. */
+  /** What this node tells a peer. */
   reportFor(nodeId: string): HealthReport {
     return {
-      ...((this.#disk.isStalling || this.isStopping) && { isStalling: true }),
+      ...(this.#disk.isStalling && { isStalling: true }),
       ...(this.isStopping && { isStopping: true }),
       ...(this.#probe > 0 && this.#consensus.raft.role === "leader" && { probe: this.#probe }),
       proved: this.#peer(nodeId).proved,

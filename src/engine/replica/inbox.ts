@@ -30,7 +30,6 @@ interface Receivers {
   readonly members: Members;
   readonly peerRepair: PeerRepair;
   readonly compaction: Compaction;
-  readonly settings: { toldLevel: number };
   readonly peerVitals: Map<string, Vitals>;
   uploadReport: UploadReport | undefined;
   readonly events: {
@@ -102,7 +101,6 @@ export class Inbox {
         health.noteReport(from.nodeId, peer.control);
         this.#to.orphans.noteTermStart(index, term);
       }
-      if (peer.control.kind === "outlook") this.#to.settings.toldLevel = peer.control.level;
       if (peer.control.kind === "uploaded" && from.nodeId === consensus.raft.leaderId)
         this.#to.uploadReport = peer.control;
       if (peer.control.kind === "topicsWanted")

@@ -146,8 +146,7 @@ export class Incarnations {
     this.#health.hasNews = false;
     for (const { nodeId } of membership.members) {
       const { isConnected, hello } = transport.link(nodeId);
-      // Skip peers of version 0.1.0: they send no log index in their handshake, and do not know position messages.
-      if (!isConnected || hello?.lastIndex === undefined) continue;
+      if (!isConnected || hello === undefined) continue;
       const lost = this.#consensus.positions.lostBy(hello);
       this.#consensus.sendControl(
         nodeId,

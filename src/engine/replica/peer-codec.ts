@@ -47,9 +47,10 @@ export interface UploadReport {
   readonly lackingMs: number;
 }
 
-/** What the leader tells a follower that is behind about its log. Both nodes know level 5. */
+/** What the leader tells a follower that is behind about its log. */
 export interface Outlook {
   readonly kind: "outlook";
+  /** Its feature level. Only 0.9.0 reads it. */
   readonly level: number;
   /** What its segments and archives occupy. */
   readonly bytes: number;
@@ -57,7 +58,7 @@ export interface Outlook {
   readonly index: number;
 }
 
-/** What a node says of its health (`health.ts`). Version 0.8.0 knows only `isStalling`, and older ones ignore that too. */
+/** What a node says of its health (`health.ts`). */
 export interface HealthReport {
   readonly isStalling?: true;
   readonly isStopping?: true;
@@ -76,12 +77,11 @@ export type ControlMessage =
   /** The control messages of a snapshot transfer (`file-transfer.ts`). */
   | { readonly kind: "wantFiles"; readonly index: number; readonly position: number }
   | ListFragment
-  | { readonly kind: "files"; readonly offer: SnapshotManifest }
   | {
       readonly kind: "wantPiece";
       readonly index: number;
-      /** The id of the list that `file` refers to. Nodes of 0.3.0 send none. */
-      readonly list?: number | undefined;
+      /** The id of the list that `file` refers to. */
+      readonly list: number;
       readonly file: number;
       readonly position: number;
     }
@@ -95,10 +95,10 @@ export type ControlMessage =
       readonly key: number;
       readonly offset: number;
       readonly endOffset: number;
-      /** See `Cleanness`. Nodes of 0.2.0 send neither. */
+      /** See `Cleanness`. */
       readonly cleanTo: number;
       readonly wantedTo: number;
-      /** Whether the sender understands `lacksRecords`. Versions up to 0.8.0 ignore it. */
+      /** Whether a node that has only some of them answers with `lacksRecords`, instead of sending the first. */
       readonly tellsLack?: true;
     }
   /** The reply to `wantRecords` from a node that does not have all of them. */
@@ -111,20 +111,20 @@ export type ControlMessage =
       readonly hasFrom: number;
       readonly hasTo: number;
     }
-  /** The reply to `wantRecords` from a node that has compacted further than the asking one. From level 3 on. */
+  /** The reply to `wantRecords` from a node that has compacted further than the asking one. */
   | { readonly kind: "lacksTombstones"; readonly index: number }
   | {
       readonly kind: "filesEnded";
       readonly index: number;
       readonly isInstalled: boolean;
-      /** The receiver's name of a file that has failed its verification at the sender of this message. Nodes of 0.3.0 send none. */
+      /** The receiver's name of a file that has failed its verification at the sender of this message. */
       readonly rejected?: string | undefined;
     }
   /** Control message: the sender's disk is full, so it should not become the leader for a while. */
   | { readonly kind: "full" }
-  /** The addresses of the sender's Kafka listeners, for the leader. Sent only from feature level 3 on. Version 0.4.0 ignores `listeners`. */
+  /** The addresses of the sender's Kafka listeners, for the leader. */
   | ({ readonly kind: "kafkaAddress" } & KafkaAddresses)
-  /** Topics that the sender's Kafka clients want, for the leader to create. Sent only from feature level 3 on. */
+  /** Topics that the sender's Kafka clients want, for the leader to create. */
   | {
       readonly kind: "topicsWanted";
       readonly names: readonly string[];
@@ -132,9 +132,9 @@ export type ControlMessage =
     }
   | RelayMessage
   | UploadReport
-  /** The sender's condition, about once a second. Sent only from feature level 3 on. */
+  /** The sender's condition, about once a second. */
   | { readonly kind: "vitals"; readonly vitals: Vitals }
-  /** The leader's question about pairs of partition key and offset, and the keys that are clean (`clean-scan.ts`). From level 3 on. */
+  /** The leader's question about pairs of partition key and offset, and the keys that are clean (`clean-scan.ts`). */
   | {
       readonly kind: "askClean";
       readonly round: string;
@@ -293,7 +293,6 @@ type Said = {
     | "index"
     | "lastIndex"
     | "lackingMs"
-    | "offer"
     | "level"
     | "bytes"
     | "list"
@@ -345,7 +344,7 @@ export function parseSnapshotManifest(text: string): SnapshotManifest | undefine
 }
 
 function readControl(said: Said): ControlMessage | undefined {
-  const { kind, nodes, isBootstrap, clusterId, index, offer, list, file, position } = said;
+  const { kind, nodes, isBootstrap, clusterId, index, list, file, position } = said;
   switch (kind) {
     case "empty":
       return typeof nodes === "string" && typeof isBootstrap === "boolean"
@@ -358,9 +357,7 @@ function readControl(said: Said): ControlMessage | undefined {
         : undefined;
     }
     case "wantFiles":
-      return isCount(index)
-        ? { kind, index, position: isCount(position) ? position : 0 }
-        : undefined;
+      return isCount(index) && isCount(position) ? { kind, index, position } : undefined;
     case "listPiece": {
       const { length, text } = said;
       const isPlaced = isCount(index) && isCount(list) && isCount(position) && isCount(length);
@@ -368,11 +365,9 @@ function readControl(said: Said): ControlMessage | undefined {
         ? { kind, index, list, position, length, text }
         : undefined;
     }
-    case "files":
-      return isSnapshotManifest(offer) ? { kind, offer } : undefined;
     case "wantPiece":
-      return isCount(index) && isCount(file) && isCount(position)
-        ? { kind, index, list: isCount(list) ? list : undefined, file, position }
+      return isCount(index) && isCount(list) && isCount(file) && isCount(position)
+        ? { kind, index, list, file, position }
         : undefined;
     case "wantEntries":
       return isCount(index) && isCount(said.lastIndex)
@@ -457,7 +452,7 @@ function readOfRecords(
   kind: "wantRecords" | "lacksRecords",
   said: Said,
 ): ControlMessage | undefined {
-  const { index, key, offset, endOffset, cleanTo = 0, wantedTo = 0, tellsLack } = said;
+  const { index, key, offset, endOffset, cleanTo, wantedTo, tellsLack } = said;
   if (!isCount(index) || !isCount(key) || !isCount(offset)) return undefined;
   const { hasFrom, hasTo } = said;
   if (kind === "lacksRecords")

@@ -22,18 +22,18 @@ export interface PeerHello {
   readonly incarnation: string;
   /** Base URL of the node's HTTP API, without a trailing slash. */
   readonly httpUrl: string;
-  /** The node's highest supported feature level (`model/features.ts`); 0 for version 0.1.0, which sends none. */
+  /** The node's highest supported feature level (`model/features.ts`). */
   readonly featureLevel: number;
-  /** The node's last durable log index when it connected; undefined for version 0.1.0, which does not send it. */
+  /** The node's last durable log index when it connected. The transport adds it. */
   readonly lastIndex?: number | undefined;
   /**
    * Whether this peer connection replaces one that is still open, to use a new certificate. The log index in the handshake may then be out of
    * date: the old connection carries acknowledgements during the handshake.
    */
   readonly isRenewal?: boolean | undefined;
-  /** Version of the node's program, such as `0.2.0`; undefined for version 0.1.0, which does not send it. */
+  /** Version of the node's program, such as `0.9.0`. */
   readonly version?: string | undefined;
-  /** SHA-256 fingerprint of the certificate that the node shows to HTTP clients; undefined without TLS, and up to version 0.5.0. */
+  /** SHA-256 fingerprint of the certificate that the node shows to HTTP clients; undefined without TLS. */
   readonly httpCertificate?: string | undefined;
 }
 

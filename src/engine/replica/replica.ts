@@ -19,6 +19,7 @@ import type { Logger } from "../../base/lib/logger.ts";
 import type { Membership } from "../../base/model/cluster.ts";
 import { isAlone, isMember } from "../../base/model/cluster.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { FEATURE_LEVEL_MIN } from "../../base/model/features.ts";
 import type { ProduceSink } from "../../base/model/produce.ts";
 import type { Vitals } from "../../base/model/vitals.ts";
 import type { KvState } from "../kv/mod.ts";
@@ -518,7 +519,8 @@ export class Replica {
   #reclaim(): void {
     const now = this.clock.monotonicMs();
     const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
-    this.log.reclaim(now, floors, this.settings.fileForms);
+    // Releases of a lower level would open the directory, but not understand today's archives.
+    this.log.reclaim(now, floors, this.state.featureLevel >= FEATURE_LEVEL_MIN);
     this.compaction.tick(now);
   }
 
@@ -551,6 +553,7 @@ export class Replica {
 
   #becomeReady(): void {
     if (this.gate.isStopping || this.isReady || this.isRemoved) return;
+    if (this.state.featureLevel < FEATURE_LEVEL_MIN) return;
     this.gate.isReady = true;
     this.logger.info("ready", { applied_index: this.appliedIndex, term: this.raft.term });
   }
@@ -569,8 +572,15 @@ export class Replica {
     this.consensus.wantTurn();
   }
 
-  /** Called when the first entries of this leader's term are applied: from now on, the leader accepts writes. */
+  /** Called when the first entries of this leader's term are applied. It accepts writes once the feature level has risen too. */
   #establish(): void {
+    const { settings } = this;
+    settings.raiseLevel(this.appliedIndex);
+    if (settings.raisedIndex > this.appliedIndex) {
+      this.callbacks.add(settings.raisedIndex, () => this.#establish(), ignore);
+      this.consensus.wantTurn();
+      return;
+    }
     this.state.dropPending();
     this.gate.isEstablished = true;
     if (this.gate.isLeading) this.leadership.begin();

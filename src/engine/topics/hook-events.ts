@@ -3,7 +3,7 @@
 //
 //   row: key (a digest of the hook's name and the event's id) | value: kept until f64 | offset f64 | partition u16 | checksum u32
 //
-// A checksum of 0 means none. Commands and the state hash leave it out, as they must below `FEATURE.hookDeliveries`.
+// A checksum of 0 means none. Commands and the state hash leave it out, as the log of 0.4.0 did.
 
 import { AddressTable } from "../../base/lib/address-table.ts";
 import { assert } from "../../base/lib/assert.ts";
@@ -24,7 +24,7 @@ export interface EventLocation {
   readonly offset: number;
 }
 
-/** The command that remembers an event until a time of the log. Needs `FEATURE.hooks`. */
+/** The command that remembers an event until a time of the log. */
 export function eventKept(
   topicId: number,
   key: Uint8Array,

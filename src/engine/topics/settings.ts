@@ -40,7 +40,7 @@ export interface TopicSettings {
   readonly replicas: number;
   /** The settings that were set, without those of retention. */
   readonly named: NamedSettings;
-  /** What is stored besides them, under the names in `NOTES`. Needs `FEATURE.exactSettings`. */
+  /** What is stored besides them, under the names in `NOTES`. */
   readonly notes: NamedSettings;
 }
 

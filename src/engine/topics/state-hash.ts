@@ -38,7 +38,7 @@ export class TopicsHash {
           state.topicCount,
         ),
       );
-    // Version 0.1.0 knows no feature levels. While a cluster may contain such nodes, the level is 0 and must not change the state hash.
+    // The hashes in the backups of 0.1.0 have no level.
     if (state.featureLevel > 0) sum.add(sum.print().number(state.featureLevel));
     const everywhere = state.ruleAt(undefined, undefined);
     sum.add(settings.bytes(this.#numbersOf(everywhere.ttlMs, everywhere.maxBytes)));

@@ -51,7 +51,6 @@ const TABLE: Readonly<
   partition_reassigned: spec(409, "Another member of the group may have the partition"),
   change_in_progress: spec(409, "Another change is in progress"),
   confirmation_needed: spec(409, "Request would do harm unless it is meant"),
-  upgrade_pending: spec(409, "Some nodes of the cluster run a version that does not support this"),
   redirect_to_leader: spec(307, "Writes go to the leader"),
   offset_out_of_range: spec(410, "Offset was removed by retention"),
   payload_too_large: spec(413, "Request is too large"),

@@ -1,5 +1,5 @@
 // Undoes what a proxy has done to a path. nginx, for one, decodes `%2F`, merges slashes and resolves dots, which turns one name
-// into another. So clients repeat such a path in the header `Ayder-Path`, which proxies leave alone and older nodes ignore.
+// into another. So clients repeat such a path in the header `Ayder-Path`, which proxies leave alone.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";

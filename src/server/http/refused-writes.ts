@@ -27,8 +27,7 @@ export function refusedWritesOf(
   { code, message }: Refusal,
 ): readonly RefusedWrites[] {
   const { status, message: usual } = ERRORS[code];
-  const isConflict = status === 409 && code !== "upgrade_pending";
-  if (isConflict || (request.method !== "POST" && request.method !== "PUT")) return [];
+  if (status === 409 || (request.method !== "POST" && request.method !== "PUT")) return [];
   const named = WRITE_URL.exec(request.url)?.[1];
   const records = named === undefined ? recordsOf.get(request) : [{ topic: decodePathText(named) }];
   if (records === undefined || foreignRefusal(services, request) !== undefined) return [];

@@ -1,6 +1,5 @@
 // Decides in which codec the records of a topic are served: by its `compression.type`, or else by `RF_KAFKA_COMPRESSION`.
 
-import { FEATURE } from "../../base/model/features.ts";
 import { CODEC } from "../../base/model/record.ts";
 import type { Compression } from "../../engine/topics/mod.ts";
 import type { Call } from "./api.ts";
@@ -13,21 +12,18 @@ const compressionOf = ({ broker, serving }: Call, topicId: number): Compression 
 
 /** The codec that is stored with the records of a producer's batch in this codec; 0 for none. */
 export const storedCodec = (call: Call, topicId: number, codec: number): number =>
-  codec !== CODEC.uncompressed &&
-  call.broker.featureLevel >= FEATURE.recordCodecs &&
-  compressionOf(call, topicId) === "producer"
+  codec !== CODEC.uncompressed && compressionOf(call, topicId) === "producer"
     ? codec
     : CODEC.uncompressed;
 
 /**
- * From how many bytes of records a batch in this codec stays whole. Infinity if the log cannot hold it, or a Fetch would get another
+ * From how many bytes of records a batch in this codec stays whole. Infinity if a Fetch would get another
  * codec. A compacted topic takes no compressed one: compaction would open it, and so need disk space where it should free some.
  */
 export function wholeBytesMinOf(call: Call, topicId: number, codec: number): number {
   const { broker } = call;
   const compression = compressionOf(call, topicId);
   const mayStayWhole =
-    broker.featureLevel >= FEATURE.wholeBatches &&
     (codec === CODEC.uncompressed || !broker.topicSettings(topicId).isCompacted) &&
     (compression === "producer" || CODEC[compression] === codec);
   return mayStayWhole ? broker.tuning.wholeBytesMin : Infinity;

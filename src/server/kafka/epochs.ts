@@ -2,7 +2,6 @@
 // lacks, so the node needs no history of epochs: each ends at the partition's present end.
 
 import { AT } from "../../base/model/batches/layout.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
 import { int32At } from "./wire/reader.ts";
 import { putInt32 } from "./wire/writer.ts";
@@ -16,7 +15,7 @@ const EPOCH_BASE = 1_000_000;
 /** The present epoch. A candidate shows none: clients would wait for a leader of its term, which may never have one. */
 export function leaderEpochOf(broker: BrokerApi): number {
   const { hasLeader, term } = broker.status();
-  return hasLeader && broker.featureLevel >= FEATURE.leaderEpochs ? EPOCH_BASE + term : NO_EPOCH;
+  return hasLeader ? EPOCH_BASE + term : NO_EPOCH;
 }
 
 /** Writes an epoch into record batches, whose checksums do not cover it. */

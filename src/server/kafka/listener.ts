@@ -17,7 +17,7 @@ import {
   type KafkaAddresses,
   UNNAMED_LISTENER,
 } from "../../base/model/cluster.ts";
-import { FEATURE } from "../../base/model/features.ts";
+import { FEATURE_LEVEL_MIN } from "../../base/model/features.ts";
 import type { RelayedRequest } from "../../base/model/relayed.ts";
 import { Budget, type Grant, type NodeListener, type ServingDependencies } from "../serving/mod.ts";
 import { serveRelayed } from "./admin/at-leader.ts";
@@ -121,7 +121,6 @@ export class KafkaListener implements NodeListener, Owner {
     addresses: KafkaAddresses,
     open: readonly { readonly name: string; readonly address: KafkaAddress }[],
   ): Promise<void> {
-    if (this.serving.config.featureLevelMax < FEATURE.kafka) return;
     for (const untilMs = performance.now() + LISTED_MS; performance.now() < untilMs; ) {
       const { broker } = this.serving;
       const isListed = open.every(({ name, address: { host, port } }) =>
@@ -171,12 +170,8 @@ export class KafkaListener implements NodeListener, Owner {
     socket.data = connection;
     socket.setNoDelay(true);
     this.stats.connections = this.#connections.add(connection).size;
-    const isPending = name !== UNNAMED_LISTENER && !broker.servesNamedListeners;
-    const level = isPending ? FEATURE.namedListeners : FEATURE.kafka;
-    if (broker.featureLevel < level)
-      connection.close(
-        new Dismissed("not_ready", `The log is not open, or below feature level ${level}`),
-      );
+    if (broker.featureLevel < FEATURE_LEVEL_MIN)
+      connection.close(new Dismissed("not_ready", "The log is not open, or is being replayed"));
     else this.seats.enter(connection);
     // While `dev` is valid, a client needs no login, and takes its seat at once.
     connection.pump();

@@ -324,7 +324,7 @@ class Produce {
     if (id === null)
       return refuse("invalid_parameter", "A transactional batch needs a transactional id");
     const sender = senderOf(call, { id, producerId, epoch }, call.version >= 12);
-    const decided = call.broker.kafkaTransactions.admit(sender, encoded, part.valueBytes);
+    const decided = call.broker.kafkaTransactions.admit(sender, encoded);
     if (decided === undefined)
       return call.writes.submit(call.grant.scope, part, call.broker, encoded);
     if (!(decided instanceof Promise)) return decided;

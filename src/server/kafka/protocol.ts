@@ -1,6 +1,5 @@
 // The frames of Kafka's protocol: finds a request's kind and version, decodes it, and encodes its reply.
 
-import { FEATURE } from "../../base/model/features.ts";
 import { type Api, api, type ConnectionCall } from "./api.ts";
 import { APIS } from "./apis.ts";
 import { CODE } from "./codes.ts";
@@ -13,12 +12,12 @@ import { putInt32, type WireWriter } from "./wire/writer.ts";
 
 type AnyApi = Api<unknown, unknown, ConnectionCall>;
 
-/** Kafka's features, and the feature level of the log from which clients may use each. */
+/** Kafka's features. */
 const FEATURES = [
   // Tools read a broker's release from this. 25 is Kafka 4.0, the first with `transaction.version` 2.
-  { name: "metadata.version", version: 25, level: FEATURE.loggedTransactions },
-  { name: "transaction.version", version: 2, level: FEATURE.loggedTransactions },
-  { name: "group.version", version: 1, level: FEATURE.storedGroups },
+  { name: "metadata.version", version: 25 },
+  { name: "transaction.version", version: 2 },
+  { name: "group.version", version: 1 },
 ];
 
 const offered = (apis: readonly AnyApi[]): { key: number; from: number; to: number }[] =>
@@ -45,12 +44,11 @@ const API_VERSIONS = api({
   ),
   handle({ software }, call) {
     noteSoftware(call, software);
-    const { featureLevel } = call.broker;
     return {
       apis: offered(ALL_APIS),
       supported: FEATURES.map(({ name, version }) => ({ name, from: 1, to: version })),
-      featuresEpoch: featureLevel,
-      finalized: FEATURES.filter(({ level }) => level <= featureLevel).map(({ name, version }) => ({
+      featuresEpoch: call.broker.featureLevel,
+      finalized: FEATURES.map(({ name, version }) => ({
         name,
         from: version,
         to: version,

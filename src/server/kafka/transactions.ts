@@ -301,12 +301,7 @@ async function end(request: Meaning & { readonly isCommit: boolean }, call: Call
       error: errorOf(ended, call.version >= 2),
       isTooOld: ended.error === "connectionTooOld",
     };
-  const { producerId, epoch, stored } = ended.value;
-  for (const { topicId, count, valueBytes } of stored) {
-    const traffic = call.serving.traffic.of(topicId);
-    traffic.recordsIn += count;
-    traffic.bytesIn += valueBytes;
-  }
+  const { producerId, epoch } = ended.value;
   // A client that is told an epoch starts its sequence numbers again.
   const isSame = producerId === request.producerId && epoch === request.epoch;
   return isSame ? {} : { producerId, epoch };

@@ -73,7 +73,7 @@ export class AccessWatch {
     });
   }
 
-  /** Takes the digests of the members that have reported lately. Those of older versions have none. */
+  /** Takes the digests of the members that have reported lately. */
   compare(nowMs: number, members: readonly (readonly [string, HoldersDigest | undefined])[]): void {
     // While the cluster's secret is rotated, digests with different keys say nothing about each other.
     const byKey = Map.groupBy(members, ([, digest]) => digest?.keyId);

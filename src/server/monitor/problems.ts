@@ -24,7 +24,6 @@ export const KINDS = {
   keys_over_budget: ["warning", "concepts/keys#when-the-key-value-store-is-full"],
   table_full: ["warning", "operating/monitoring#shared-limits"],
   listener_missing: ["warning", "concepts/kafka#several-listeners"],
-  listener_pending: ["warning", "concepts/kafka#several-listeners"],
   records_damaged: ["critical", "operating/recovery#data-corruption-the-log-is-damaged"],
   records_missing: ["critical", "operating/recovery#records-are-missing-from-the-log"],
   certificate_expired: ["critical", "operating/tls#renew-expired-certificates"],

@@ -262,7 +262,6 @@ function answerOf<T>(
     return poll.answer(fetched);
   };
   const confirmed = broker.groupMembers.confirm(joined.joining);
-  if (confirmed === undefined) return answer();
   return deadlines.bound(confirmed).then((outcome) => (outcome.ok ? answer() : outcome));
 }
 

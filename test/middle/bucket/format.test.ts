@@ -5,14 +5,16 @@ import { bucketPlace } from "../../support/process/bucket-place.ts";
 import { hasMinio, startMinio } from "../../support/process/minio.ts";
 import { runCommand } from "../../support/process/node.ts";
 import { createTopic } from "../../support/process/node-client.ts";
-import { RELEASES } from "../../support/process/releases.ts";
+import { RELEASES, releaseOf } from "../../support/process/releases.ts";
 
-test.skipIf(!hasMinio())(
+const OLD = releaseOf("0.5.0");
+
+test.skipIf(!hasMinio() || !OLD.isBuilt)(
   "older releases refuse a bucket once its log has level 6",
   async () => {
     await using minio = await startMinio();
     using place = bucketPlace(minio, "format");
-    await using before = await place.start("data", { RF_FEATURE_LEVEL_MAX: "5" });
+    await using before = await place.start("data", {}, OLD.program);
     await createTopic(before.url, "orders", 1);
     await place.shipped(before.url);
     await before.kill("SIGTERM");

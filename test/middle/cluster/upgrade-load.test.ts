@@ -4,7 +4,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { FEATURE, FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { PRODUCE } from "../../../src/server/kafka/produce.ts";
 import { deliver, HOOKS } from "../../support/hooks.ts";
 import { KafkaClient, only } from "../../support/kafka.ts";
@@ -14,8 +14,7 @@ import { fill, makeTopic, valuesOf } from "../../support/process/cluster-client.
 import { freePorts } from "../../support/process/network.ts";
 import { SMALL_SEGMENTS } from "../../support/process/node.ts";
 import { committedOffset, metrics } from "../../support/process/node-client.ts";
-import { RELEASES, type Release } from "../../support/process/releases.ts";
-import { hasAllCases } from "../../support/seeded.ts";
+import { RELEASES } from "../../support/process/releases.ts";
 
 const SETTINGS = { RF_HOOKS: JSON.stringify(HOOKS), RF_COMPRESS_AFTER_MS: "0" };
 const SECRET = "the-secret-of-the-user-loop";
@@ -61,14 +60,6 @@ async function work(cluster: Cluster): Promise<void> {
   });
 }
 
-/** The errors of requests for the features of level 4. */
-const newFeatures = async (cluster: Cluster) => [
-  (await ask(cluster, "/broker/topics/timed/schedules/s", { at_ms: 1, value: "fired" }, "PUT"))
-    .error,
-  (await deliver((await cluster.leader()).url, "standard", "{}")).error,
-  (await ask(cluster, "/broker/groups/timed/idle/pause", {})).error,
-];
-
 /** Posts the event of a sender that repeats it until it is taken. */
 const sendEvent = (cluster: Cluster, id: string) =>
   cluster.until("the hook takes the event", async () => {
@@ -84,56 +75,40 @@ async function dueTimes(cluster: Cluster): Promise<number[]> {
   return (await reply.json()).messages.map(({ event_time_ms }) => event_time_ms);
 }
 
-const WITH_KAFKA = RELEASES.filter(({ featureLevel }) => featureLevel >= FEATURE.kafka);
+const release = RELEASES.at(-1);
 
-for (const release of hasAllCases ? WITH_KAFKA : WITH_KAFKA.slice(-1))
-  test.if(release.isBuilt)(
-    `a rolling upgrade from ${release.version} loses and doubles nothing, and new features wait for the last node`,
-    () => roll(release),
-    300_000,
-  );
+test.if(release.isBuilt)(
+  `three nodes roll from ${release.version}, back while they are pinned, and on again: nothing is lost or doubled`,
+  roll,
+  300_000,
+);
 
-async function roll(release: Release): Promise<void> {
-  const hasHooks = release.featureLevel > FEATURE.kafka;
-  const hasUsers = release.featureLevel >= FEATURE.wholeBatches;
-  const token = hasUsers ? SECRET : undefined;
+async function roll(): Promise<void> {
+  const token = SECRET;
   const ports = freePorts("127.0.0.1", 3);
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   await using cluster = await makeCluster({
-    env: { ...SMALL_SEGMENTS, ...(hasUsers && USERS) },
+    env: { ...SMALL_SEGMENTS, ...USERS },
     envOf: (node) => ({ RF_KAFKA_ADDR: addresses[node] ?? "" }),
   });
   for (const node of cluster.nodes) {
     node.program = release.program;
-    node.start(hasHooks ? SETTINGS : {});
+    node.start(SETTINGS);
   }
   await cluster.ready();
-  for (const topic of [
-    "input",
-    "whole",
-    "output",
-    "jobs",
-    "done",
-    "timed",
-    "events",
-    "ticks",
-    "bulk",
-  ])
+  for (const topic of ["input", "whole", "output", "jobs", "done", "events", "ticks", "bulk"])
     await makeTopic(cluster, topic);
-  for (const queue of ["jobs/workers", "timed/idle"]) {
-    const settings = { mode: "queue", lease_ms: 1000, max_attempts: 100, backoff_ms: [0] };
-    expect(await ask(cluster, `/broker/groups/${queue}`, settings, "PUT")).toMatchObject({
-      ok: true,
-    });
-  }
+  const settings = { mode: "queue", lease_ms: 1000, max_attempts: 100, backoff_ms: [0] };
+  expect(await ask(cluster, "/broker/groups/jobs/workers", settings, "PUT")).toMatchObject({
+    ok: true,
+  });
   await fill(cluster, "bulk", 3 << 20);
   const ticks = "/broker/topics/ticks/schedules/tick";
-  if (hasHooks)
-    expect(await ask(cluster, ticks, { every_ms: TICK_MS, missed: "all" }, "PUT")).toMatchObject({
-      ok: true,
-    });
+  expect(await ask(cluster, ticks, { every_ms: TICK_MS, missed: "all" }, "PUT")).toMatchObject({
+    ok: true,
+  });
   const loop = join(import.meta.dir, "../../kafka/transform-loop.ts");
-  const child = Bun.spawn([process.execPath, loop, addresses.join(), token ?? ""], {
+  const child = Bun.spawn([process.execPath, loop, addresses.join(), token], {
     stderr: "ignore",
   });
   let isFeeding = true;
@@ -171,7 +146,7 @@ async function roll(release: Release): Promise<void> {
       });
       const path = `/broker/topics/jobs/produce?idempotency_key=${value}`;
       await cluster.until("HTTP stores the job", async () => (await ask(cluster, path, value)).ok);
-      if (hasHooks) await sendEvent(cluster, value);
+      await sendEvent(cluster, value);
       sent.push(value);
       await work(cluster);
     }
@@ -190,29 +165,22 @@ async function roll(release: Release): Promise<void> {
       readdirSync(dataDir).some((name) => name.endsWith(".zst")),
     );
 
-  const [first, [second, last]] = [await cluster.leader(), await cluster.followers()];
-  if (second === undefined || last === undefined) throw new Error("The cluster has two followers");
-  for (const node of [first, second, last]) {
-    await progress();
-    if (node === first && hasUsers) {
-      const text = await (await first.ask("/metrics")).text();
-      expect(text).toMatch(/^ayder_kafka_produced_records_total\{form="whole"\} [1-9]/m);
+  const pinned = { ...SETTINGS, RF_FEATURE_LEVEL_MAX: `${release.featureLevel}` };
+  for (const [program, settings] of [
+    [undefined, pinned],
+    [release.program, pinned],
+    [undefined, SETTINGS],
+  ] as const) {
+    expect(await (await cluster.leader()).featureLevel()).toBe(release.featureLevel);
+    for (const node of [await cluster.leader(), ...(await cluster.followers())]) {
+      await progress();
+      // A worker that never answers leaves its jobs leased across the restart.
+      await ask(cluster, "/broker/lease", { ...QUEUE, limit: 1, wait_ms: 1000 });
+      expect(await node.kill("SIGTERM")).toEqual({ code: 0, signal: null });
+      node.program = program;
+      node.start(settings);
+      await cluster.ready();
     }
-    if (node === last) {
-      if ((await cluster.leader()) === last) await cluster.transfer(first);
-      await cluster.leader([first, second]);
-      if (!hasHooks) {
-        expect(await newFeatures(cluster)).toEqual(Array(3).fill("upgrade_pending"));
-        expect(compressing()).toHaveLength(0);
-      } else if (release.featureLevel < FEATURE.scheduleAdmin)
-        expect((await ask(cluster, `${ticks}/pause`, {})).error).toBe("upgrade_pending");
-    }
-    // A worker that never answers leaves its jobs leased across the restart.
-    await ask(cluster, "/broker/lease", { ...QUEUE, limit: 1, wait_ms: 1000 });
-    expect(await node.kill("SIGTERM")).toEqual({ code: 0, signal: null });
-    node.program = undefined;
-    node.start(SETTINGS);
-    await cluster.ready();
   }
   await cluster.until(
     "the level rises",
@@ -222,25 +190,15 @@ async function roll(release: Release): Promise<void> {
   isFeeding = false;
   await feeding;
 
-  if (hasHooks) {
-    expect((await sendEvent(cluster, "0")).duplicate).toBe(true);
-    const pausedMs = Date.now();
-    await cluster.until(
-      "the schedule is up to date",
-      async () => (await dueTimes(cluster)).at(-1) > pausedMs,
-    );
-    expect(await ask(cluster, `${ticks}/pause`, {})).toMatchObject({ ok: true });
-    const times = await dueTimes(cluster);
-    expect(times).toEqual(times.map((_, i) => times[0] + i * TICK_MS));
-  }
-  expect(await newFeatures(cluster)).toEqual([undefined, undefined, undefined]);
+  expect((await sendEvent(cluster, "0")).duplicate).toBe(true);
+  const pausedMs = Date.now();
   await cluster.until(
-    "the schedule fires",
-    async () => (await valuesOf(first, "timed")).length > 0,
+    "the schedule is up to date",
+    async () => (await dueTimes(cluster)).at(-1) > pausedMs,
   );
-  expect(await ask(cluster, "/broker/lease", { topic: "timed", group: "idle" })).toMatchObject({
-    messages: [],
-  });
+  expect(await ask(cluster, `${ticks}/pause`, {})).toMatchObject({ ok: true });
+  const times = await dueTimes(cluster);
+  expect(times).toEqual(times.map((_, i) => times[0] + i * TICK_MS));
   await cluster.until("all nodes compress", () => compressing().length === 3);
   await cluster.until("all work is done", async () => {
     await work(cluster);
@@ -254,9 +212,6 @@ async function roll(release: Release): Promise<void> {
     expect(await valuesOf(node, "whole")).toEqual(sent.flatMap(batchOf));
     expect(await valuesOf(node, "output")).toEqual(sent.map((value) => `result of ${value}`));
     expect((await valuesOf(node, "done")).toSorted()).toEqual(sent.toSorted());
-    expect([await valuesOf(node, "timed"), await valuesOf(node, "events")]).toEqual([
-      ["fired"],
-      [...(hasHooks ? sent.map((id) => `{"n":${id}}`) : []), "{}"],
-    ]);
+    expect(await valuesOf(node, "events")).toEqual(sent.map((id) => `{"n":${id}}`));
   }
 }

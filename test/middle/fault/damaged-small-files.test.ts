@@ -6,7 +6,9 @@ import { join } from "node:path";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { startNode } from "../../support/process/node.ts";
 import { createTopic, produceBatch, readAll } from "../../support/process/node-client.ts";
+import { releaseOf } from "../../support/process/releases.ts";
 
+const OLD = releaseOf("0.5.0");
 test("a node mends its small files from their copies, and serves all records", async () => {
   const dataDir = testDirectory();
   const path = (name: string): string => join(dataDir, name);
@@ -28,20 +30,23 @@ test("a node mends its small files from their copies, and serves all records", a
     expect(readFileSync(path(name))).toEqual(readFileSync(path(`${name}.copy`)));
 }, 60_000);
 
-test("copies that a rollback by hand has left do not count", async () => {
-  const [dataDir, snapshot] = [testDirectory(), testDirectory()];
-  await using old = await startNode({ dataDir, env: { RF_FEATURE_LEVEL_MAX: "5" } });
-  await createTopic(old.url, "orders", 1);
-  await produceBatch(old.url, { topic: "orders" }, ["a"]);
-  await old.kill("SIGTERM");
-  cpSync(dataDir, snapshot, { recursive: true });
-  await using upgraded = await startNode({ dataDir });
-  await produceBatch(upgraded.url, { topic: "orders" }, ["b"]);
-  await upgraded.kill("SIGTERM");
-  for (const name of readdirSync(dataDir)) if (/^\d/.test(name)) rmSync(join(dataDir, name));
-  cpSync(snapshot, dataDir, { recursive: true });
+test.if(OLD.isBuilt)(
+  "copies that a rollback by hand has left do not count",
+  async () => {
+    const [dataDir, snapshot] = [testDirectory(), testDirectory()];
+    await using old = await startNode({ dataDir, program: OLD.program });
+    await createTopic(old.url, "orders", 1);
+    await produceBatch(old.url, { topic: "orders" }, ["a"]);
+    await old.kill("SIGTERM");
+    cpSync(dataDir, snapshot, { recursive: true });
+    await using upgraded = await startNode({ dataDir });
+    await produceBatch(upgraded.url, { topic: "orders" }, ["b"]);
+    await upgraded.kill("SIGTERM");
+    for (const name of readdirSync(dataDir)) if (/^\d/.test(name)) rmSync(join(dataDir, name));
+    cpSync(snapshot, dataDir, { recursive: true });
 
-  await using node = await startNode({ dataDir, env: { RF_FEATURE_LEVEL_MAX: "5" } });
-  expect(await readAll(node.url, "orders", 0)).toHaveLength(1);
-  expect(readdirSync(dataDir).filter((name) => name.endsWith(".copy"))).toEqual([]);
-}, 60_000);
+    await using node = await startNode({ dataDir });
+    expect(await readAll(node.url, "orders", 0)).toHaveLength(1);
+  },
+  60_000,
+);

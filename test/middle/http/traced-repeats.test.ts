@@ -78,19 +78,3 @@ test("a repeat may have another trace or none, but no other header", async () =>
     );
   }
 });
-
-test("below level 5 a key is stored with its trace, as 0.4.0 expects, and matches after the upgrade", async () => {
-  const dataDir = testDirectory();
-  {
-    await using node = await startNode({ dataDir, env: { RF_FEATURE_LEVEL_MAX: "4" } });
-    for (const way of ALL)
-      expect(await outcomes(node.url, way, "old", B, B, A)).toBe(`${way}: new repeat other`);
-  }
-  await using node = await startNode({ dataDir });
-  for (const way of ALL) {
-    expect(await outcomes(node.url, way, "new", A, B)).toBe(`${way}: new repeat`);
-    expect(await outcomes(node.url, way, "old", B, { ...B, kind: "x" })).toBe(
-      `${way}: repeat other`,
-    );
-  }
-});

@@ -147,17 +147,16 @@ test("the limits of a fetch count compressed bytes, and no converted batch unpac
   expect(output).toBeWithin(1, input / 2);
 });
 
-test("codecs outlast a restart, need feature level 4, and are off by default", async () => {
+test("codecs outlast a restart, and are off by default", async () => {
   const dataDir = testDirectory();
   const during = async (env: Record<string, string>, act: (to: KafkaClient) => Promise<void>) => {
     await using running = await startNode({ dataDir, env });
     using to = await KafkaClient.connect(await kafkaPort(running));
     await act(to);
   };
-  await during({ ...ENV, RF_FEATURE_LEVEL_MAX: "3" }, async (to) => {
-    await create(to, "old", "lz4");
-    await write(to, "old", events(30), CODEC.zstd);
-    expect(await codecsOf(to, "old")).toEqual([0]);
+  await during(ENV, async (to) => {
+    await create(to, "old");
+    await write(to, "old", events(30), CODEC.uncompressed);
   });
   await during(ENV, async (to) => {
     await write(to, "old", events(30), CODEC.gzip);

@@ -324,10 +324,3 @@ test("a member without heartbeats is removed after the node's session, and metri
   await waitUntil("the session has ended", () => counts(0), 30_000);
   expect((await beat("g", "a", epoch, {}, through)).error).toBe(CODE.unknownMemberId);
 });
-
-test("the protocol is refused below feature level 4", async () => {
-  const env = { ...KAFKA_ENV, RF_FEATURE_LEVEL_MAX: "3" };
-  await using old = await startNode({ dataDir: testDirectory(), env });
-  using through = await KafkaClient.connect(await kafkaPort(old));
-  expect((await join("g", "a", {}, through)).error).toBe(CODE.unsupportedVersion);
-});

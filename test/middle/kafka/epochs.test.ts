@@ -128,11 +128,3 @@ test("a position reads back as it was committed, but without an epoch that no le
   }
   expect(only((await client.ask(LIST_GROUPS, {})).groups).protocolType).toBe("");
 });
-
-test("below feature level 4 there is no epoch, and none is refused", async () => {
-  await stop();
-  await start("older", { RF_FEATURE_LEVEL_MAX: "3" });
-  await create("t");
-  expect(await epochOf("t")).toBe(-1);
-  expect(partOf(await client.ask(FETCH, fetchOf({ name: "t" }, 1))).error).toBe(CODE.none);
-});

@@ -374,11 +374,8 @@ test("a narrow token uses only the groups and positions of its topics", async ()
   expect(only((await narrow.ask(DELETE_GROUPS, { groups: ["shared"] })).groups).error).toBe(denied);
 });
 
-test.each([
-  ["the log", {}],
-  ["memory", { RF_FEATURE_LEVEL_MAX: "3" }],
-])("a commit of -2 stores the start offset, also in a transaction in %s", async (_, env) => {
-  await using node = await start(testDirectory(), env);
+test("a commit of -2 stores the start offset, also in a transaction", async () => {
+  await using node = await start(testDirectory());
   const { client } = node;
   const producer = await transactor(() => client, "t");
   const plain = (offset: number) => commit(client, { group: "t" }, offset);

@@ -16,8 +16,10 @@ import { KAFKA_ENV, KafkaClient, kafkaPort, only, requestFrame } from "../../sup
 import { encodeBatch } from "../../support/kafka-batch.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
 import { call, metrics, produce } from "../../support/process/node-client.ts";
+import { releaseOf } from "../../support/process/releases.ts";
 import { resident } from "../../support/process/resources.ts";
 
+const OLD = releaseOf("0.3.0");
 setDefaultTimeout(300_000);
 const MIB = 1 << 20;
 const DAY_MS = 86_400_000;
@@ -177,27 +179,29 @@ test("the bounds of timestamps hold, and a search finds a record that is a year 
   expect(await errorAt("timed", [nowMs + 1_800_000])).toBe(CODE.invalidTimestamp);
 });
 
-test("a bound that was stored without effect refuses nothing until it is set again", async () => {
-  const dataDir = testDirectory();
-  const bounds = { [AHEAD]: "0", [BEHIND]: "0" };
-  {
-    await using old = await startNode({ dataDir, env: { ...ENV, RF_FEATURE_LEVEL_MAX: "3" } });
-    using own = await connectTo(old);
-    await create("t", bounds, 1, own);
-    expect(await errorAt("t", [-5], own)).toBe(CODE.invalidTimestamp);
-  }
-  await using upgraded = await startNode({ dataDir, env: ENV });
-  using own = await connectTo(upgraded);
-  const errors = async () => [
-    await errorAt("t", [1000], own),
-    await errorAt("t", [Date.now() + 600_000], own),
-  ];
-  await alter("t", { "segment.ms": "5" }, own);
-  expect(await shown("t", own)).toMatchObject(bounds);
-  expect(await errors()).toEqual([CODE.none, CODE.none]);
-  await alter("t", { [BEHIND]: "0" }, own);
-  expect(await errors()).toEqual([CODE.invalidTimestamp, CODE.none]);
-});
+test.if(OLD.isBuilt)(
+  "a bound that was stored without effect refuses nothing until it is set again",
+  async () => {
+    const dataDir = testDirectory();
+    const bounds = { [AHEAD]: "0", [BEHIND]: "0" };
+    {
+      await using old = await startNode({ dataDir, env: ENV, program: OLD.program });
+      using own = await connectTo(old);
+      await create("t", bounds, 1, own);
+    }
+    await using upgraded = await startNode({ dataDir, env: ENV });
+    using own = await connectTo(upgraded);
+    const errors = async () => [
+      await errorAt("t", [1000], own),
+      await errorAt("t", [Date.now() + 600_000], own),
+    ];
+    await alter("t", { "segment.ms": "5" }, own);
+    expect(await shown("t", own)).toMatchObject(bounds);
+    expect(await errors()).toEqual([CODE.none, CODE.none]);
+    await alter("t", { [BEHIND]: "0" }, own);
+    expect(await errors()).toEqual([CODE.invalidTimestamp, CODE.none]);
+  },
+);
 
 test("stored records keep their times, also those before 1970, when the type changes", async () => {
   await create("history");

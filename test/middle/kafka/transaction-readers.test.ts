@@ -13,7 +13,9 @@ import { decodeBatches } from "../../support/kafka-batch.ts";
 import { transactor } from "../../support/kafka-transactor.ts";
 import { type RunningNode, runCommand, startNode, waitUntil } from "../../support/process/node.ts";
 import { call, createTopic, metrics } from "../../support/process/node-client.ts";
+import { releaseOf } from "../../support/process/releases.ts";
 
+const OLD = releaseOf("0.4.0");
 setDefaultTimeout(300_000);
 
 const directory = temporaryDirectory();
@@ -293,20 +295,23 @@ test("an operator finds the transaction that holds readers back, and aborts it",
   expect(await heldFor()).toBe(0);
 });
 
-test("a backup of feature level 4 is restored with its producers fenced", async () => {
-  const [dataDir, file, restored] = ["data", "b", "copy"].map(
-    (name) => `${testDirectory()}/${name}`,
-  );
-  await using old = await startNode({ dataDir, env: { ...KAFKA_ENV, RF_FEATURE_LEVEL_MAX: "4" } });
-  let by = await KafkaClient.connect(await kafkaPort(old));
-  const producer = await transactor(() => by, "torn");
-  expect(await runCommand(["backup", old.url, file])).toMatchObject({ code: 0 });
-  expect(await runCommand(["restore", file, restored])).toMatchObject({ code: 0 });
+test.if(OLD.isBuilt)(
+  "a backup of feature level 4 is restored with its producers fenced",
+  async () => {
+    const [dataDir, file, restored] = ["data", "b", "copy"].map(
+      (name) => `${testDirectory()}/${name}`,
+    );
+    await using old = await startNode({ dataDir, env: KAFKA_ENV, program: OLD.program });
+    let by = await KafkaClient.connect(await kafkaPort(old));
+    const producer = await transactor(() => by, "torn");
+    expect(await runCommand(["backup", old.url, file])).toMatchObject({ code: 0 });
+    expect(await runCommand(["restore", file, restored])).toMatchObject({ code: 0 });
 
-  await using copy = await startNode({ dataDir: restored, env: KAFKA_ENV });
-  by = await KafkaClient.connect(await kafkaPort(copy));
-  expect(await producer.end(false)).toBe(CODE.producerFenced);
-});
+    await using copy = await startNode({ dataDir: restored, env: KAFKA_ENV });
+    by = await KafkaClient.connect(await kafkaPort(copy));
+    expect(await producer.end(false)).toBe(CODE.producerFenced);
+  },
+);
 
 test("a short-lived token leaves its maker's idle producer alone, until an operator retires the id", async () => {
   await createTopic(node.url, "shared", 1);

@@ -18,7 +18,7 @@ setDefaultTimeout(300_000);
 const MIB = 1 << 20;
 const DISK_MIB = 44;
 const ENV = { ...SMALL_SEGMENTS, RF_COMPRESS_AFTER_MS: "0", RF_HA_ABSENCE_MS: "1000" };
-const OLD = RELEASES.find(({ version }) => version === "0.4.0");
+const OLD = RELEASES.at(-1);
 const TOPIC = "orders";
 /** Half a segment, which shrinks by half. */
 const BATCH = Array.from({ length: 50 }, () =>
@@ -165,7 +165,7 @@ test.if(canMount("tmpfs"))("a member and a backup fit a disk of the same size", 
 });
 
 test.if(canMount("tmpfs") && OLD?.isBuilt === true)(
-  "version 0.4.0 and this one re-sync each other",
+  "the previous release and this one re-sync each other",
   async () => {
     await using stack = new AsyncDisposableStack();
     const cluster = await filled(stack, OLD?.program);
@@ -176,8 +176,6 @@ test.if(canMount("tmpfs") && OLD?.isBuilt === true)(
     await replaceByHalf(cluster, node);
     expect(await node.line("received_files")).toMatchObject({ node: old.id });
 
-    // Version 0.4.0 needs room for the plain log.
-    Bun.spawnSync(["mount", "-o", "remount,size=160m", join(old.dataDir, "..")]);
     await replace(cluster, old);
     expect([said(old, "files_installed"), said(old, "peer_message_malformed")]).toEqual([1, 0]);
     await expectSameRecords(old, node);

@@ -38,7 +38,7 @@ function pretend(
   });
   const clusterId = node.lines.find((line) => line.cluster_id !== undefined)?.cluster_id ?? "";
   const incarnation = "1".repeat(32);
-  transport.introduce({ nodeId: as.id, clusterId, incarnation, httpUrl: as.url, featureLevel: 0 });
+  transport.introduce({ nodeId: as.id, clusterId, incarnation, httpUrl: as.url, featureLevel: 8 });
   transport.setPeers([{ nodeId: node.id, host: node.raftHost, port: node.raftPort }]);
   const from = as.id;
   const to = node.id;

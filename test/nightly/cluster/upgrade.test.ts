@@ -1,8 +1,8 @@
-// Upgrades from each release and back, node by node under load. `test/build-previous.sh` builds the required binaries.
+// Upgrades from the previous release and back, node by node under load. `test/build-previous.sh` builds the required binaries.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Prng } from "../../../src/base/lib/prng.ts";
-import { FEATURE, FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { Ayder, type Message } from "../../../src/client/client/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
@@ -99,101 +99,116 @@ async function setSchedules(cluster: Cluster): Promise<() => Promise<void>> {
   };
 }
 
-for (const release of RELEASES)
-  describe.if(release.isBuilt)(`from ${release.version}`, () => {
-    test("a cluster is upgraded node by node, the leader last: nothing is lost, and a topic grows afterwards", async () => {
-      const running = await previousCluster(release);
-      await using cluster = running.cluster;
-      await using load = running.load;
-      const checkSchedules =
-        release.featureLevel >= FEATURE.schedules ? await setSchedules(cluster) : undefined;
+const release = RELEASES.at(-1);
 
-      const order = [...(await cluster.followers()), await cluster.leader()];
-      for (const node of order) await replace(running, node, undefined);
+describe.if(release.isBuilt)(`from ${release.version}`, () => {
+  test("a cluster is upgraded node by node, the leader last: nothing is lost, and a topic grows afterwards", async () => {
+    const running = await previousCluster(release);
+    await using cluster = running.cluster;
+    await using load = running.load;
+    const checkSchedules = await setSchedules(cluster);
 
-      const reply = await cluster.until("the topic grows", async () => {
-        const answer = await grow(cluster, 5);
-        return answer.status === 409 ? undefined : answer;
-      });
-      expect(await reply.json()).toEqual({ ok: true, topic: TOPIC, partitions: 5 });
-      await load.more(50);
-      await load.stop();
-      expect(await load.check(true)).toEqual([]);
-      const { url } = await cluster.leader();
-      expect(await produce(url, { topic: TOPIC, partition: 4 }, "there")).toMatchObject({
-        status: 200,
-      });
-      await checkSchedules?.();
-      await cluster.same();
+    const order = [...(await cluster.followers()), await cluster.leader()];
+    for (const node of order) await replace(running, node, undefined);
+
+    const reply = await grow(cluster, 5);
+    expect(await reply.json()).toEqual({ ok: true, topic: TOPIC, partitions: 5 });
+    await load.more(50);
+    await load.stop();
+    expect(await load.check(true)).toEqual([]);
+    const { url } = await cluster.leader();
+    expect(await produce(url, { topic: TOPIC, partition: 4 }, "there")).toMatchObject({
+      status: 200,
     });
-
-    test("an upgrade that stops half-way serves on, uses no newer feature, and can be taken back", async () => {
-      const running = await previousCluster(release);
-      await using cluster = running.cluster;
-      await using load = running.load;
-
-      const upgraded = await cluster.followers();
-      for (const node of upgraded) await replace(running, node, undefined);
-      // An upgraded leader must not write anything that nodes of the previous release cannot read.
-      const old = await cluster.leader();
-      await cluster.transfer(upgraded[0]);
-      await cluster.leader(upgraded);
-      if (release.featureLevel < FEATURE.topicGrowth) {
-        const refused = await grow(cluster, 5);
-        expect(refused.status).toBe(409);
-        expect(await refused.json()).toMatchObject({ error: "upgrade_pending" });
-      }
-      await load.more(50);
-      expect(old.isAlive).toBe(true);
-
-      for (const node of upgraded) await replace(running, node, release.program);
-      await load.stop();
-      expect(await load.check(true)).toEqual([]);
-      await cluster.same();
-    });
-
-    test.if(release === RELEASES.at(-1))(
-      "a mixed cluster survives the kill and the stop of either kind of leader",
-      async () => {
-        const running = await previousCluster(release);
-        await using cluster = running.cluster;
-        await using load = running.load;
-        const [upgraded, changing] = await cluster.followers();
-        const old = await cluster.leader();
-        await replace(running, upgraded, undefined);
-
-        for (const program of [release.program, undefined]) {
-          await replace(running, changing, program);
-          for (const leader of [old, upgraded])
-            for (const signal of ["SIGKILL", "SIGTERM"] as const) {
-              await cluster.transfer(leader);
-              await cluster.leader([leader]);
-              await leader.kill(signal);
-              await load.more(30);
-              leader.start();
-              await cluster.ready();
-              await load.more(30);
-            }
-        }
-
-        await load.stop();
-        expect(await load.check(true)).toEqual([]);
-        await cluster.same();
-      },
-    );
-
-    test.if(release.featureLevel < FEATURE_LEVEL)(
-      "the release refuses a directory that it cannot read, and does not change it",
-      async () => {
-        const dataDir = testDirectory();
-        await using before = await startNode({ dataDir, program: release.program });
-        await before.kill("SIGTERM");
-        await using after = await startNode({ dataDir });
-        await after.kill("SIGTERM");
-        await using back = spawnNode({ dataDir, program: release.program });
-        expect((await back.exited).code).toBe(9);
-        await using again = await startNode({ dataDir });
-        expect(again.isAlive()).toBe(true);
-      },
-    );
+    await checkSchedules();
+    await cluster.same();
   });
+
+  test("an upgrade that stops half-way serves on, uses no newer feature, and can be taken back", async () => {
+    const running = await previousCluster(release);
+    await using cluster = running.cluster;
+    await using load = running.load;
+
+    const upgraded = await cluster.followers();
+    for (const node of upgraded) await replace(running, node, undefined);
+    // An upgraded leader must not write anything that nodes of the previous release cannot read.
+    const old = await cluster.leader();
+    await cluster.transfer(upgraded[0]);
+    await cluster.leader(upgraded);
+    await load.more(50);
+    expect(old.isAlive).toBe(true);
+
+    for (const node of upgraded) await replace(running, node, release.program);
+    await load.stop();
+    expect(await load.check(true)).toEqual([]);
+    await cluster.same();
+  });
+
+  test("a mixed cluster survives the kill and the stop of either kind of leader", async () => {
+    const running = await previousCluster(release);
+    await using cluster = running.cluster;
+    await using load = running.load;
+    const [upgraded, changing] = await cluster.followers();
+    const old = await cluster.leader();
+    await replace(running, upgraded, undefined);
+
+    for (const program of [release.program, undefined]) {
+      await replace(running, changing, program);
+      for (const leader of [old, upgraded])
+        for (const signal of ["SIGKILL", "SIGTERM"] as const) {
+          await cluster.transfer(leader);
+          await cluster.leader([leader]);
+          await leader.kill(signal);
+          await load.more(30);
+          leader.start();
+          await cluster.ready();
+          await load.more(30);
+        }
+    }
+
+    await load.stop();
+    expect(await load.check(true)).toEqual([]);
+    await cluster.same();
+  });
+});
+
+for (const release of RELEASES)
+  test.if(release.isBuilt && release.featureLevel < FEATURE_LEVEL)(
+    `${release.version} refuses a directory that it cannot read, and does not change it`,
+    async () => {
+      const dataDir = testDirectory();
+      await using before = await startNode({ dataDir, program: release.program });
+      await before.kill("SIGTERM");
+      await using after = await startNode({ dataDir });
+      await after.kill("SIGTERM");
+      await using back = spawnNode({ dataDir, program: release.program });
+      expect((await back.exited).code).toBe(9);
+      await using again = await startNode({ dataDir });
+      expect(again.isAlive()).toBe(true);
+    },
+  );
+for (const { version, program, isBuilt, featureLevel } of RELEASES)
+  test.if(isBuilt)(
+    `a node refuses the peers of ${version} below level 8 or 0.9.0, and names both ways`,
+    async () => {
+      await using cluster = await makeCluster();
+      const pinned = version === "0.9.0" ? { RF_FEATURE_LEVEL_MAX: "7" } : {};
+      for (const node of cluster.nodes) {
+        node.program = program;
+        node.start(pinned);
+      }
+      await cluster.ready();
+      const node = await cluster.follower();
+      await node.kill("SIGTERM");
+      node.program = undefined;
+      node.start();
+
+      const { detail } = await node.line("peer_refused");
+
+      expect(detail).toContain(
+        `level ${Math.min(featureLevel, pinned.RF_FEATURE_LEVEL_MAX ?? 8)},`,
+      );
+      expect(detail).toMatch(/roll all nodes to 0\.9\.0 .* or stop all nodes, upgrade them/);
+      expect((await node.ask("/ready")).status).toBe(503);
+    },
+  );

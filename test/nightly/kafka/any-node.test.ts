@@ -29,19 +29,12 @@ import {
 } from "../../../src/server/kafka/transactions.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
 import { transactor } from "../../support/kafka-transactor.ts";
-import {
-  type Cluster,
-  type ClusterNode,
-  makeCluster,
-  startCluster,
-} from "../../support/process/cluster.ts";
+import { type Cluster, type ClusterNode, startCluster } from "../../support/process/cluster.ts";
 import { call, metrics } from "../../support/process/node-client.ts";
-import { RELEASES } from "../../support/process/releases.ts";
 
 setDefaultTimeout(300_000);
 const [WRITER, NARROW] = ["the-token-of-writers", "the-token-of-some"];
 const timeoutMs = 60_000;
-const OLD = RELEASES.find(({ version }) => version === "0.4.0");
 
 let cluster: Cluster;
 const clientOf = async (node: ClusterNode, token = "dev"): Promise<KafkaClient> =>
@@ -320,62 +313,3 @@ test("a request outlasts its leader, and times out without a majority", async ()
   const { topics } = await client.ask(CREATE_TOPICS, { ...creation("never"), timeoutMs: 300 });
   expect(errorsOf(topics)).toEqual([CODE.requestTimedOut]);
 });
-
-test("below feature level 4, a follower sends its client to the leader", async () => {
-  await using older = await makeCluster({});
-  for (const node of older.nodes) node.start({ ...KAFKA_ENV, RF_FEATURE_LEVEL_MAX: "3" });
-  await older.ready();
-  const errorAt = (node: ClusterNode) =>
-    older.until("the node answers", async () => {
-      using client = await KafkaClient.connect(await kafkaPort(node));
-      const reply = await client.ask(CREATE_TOPICS, creation("t")).catch(() => undefined);
-      return reply && errorsOf(reply.topics);
-    });
-  expect(await errorAt(await older.follower())).toEqual([CODE.notController]);
-  expect(await errorAt(await older.leader())).toEqual([CODE.none]);
-
-  using client = await clientOf(await older.follower());
-  const groups = [{ group: "g", topics: [{ name: "t", partitions: [0] }] }];
-  const errors = async (isStable: boolean) => {
-    const group = only((await client.ask(OFFSET_FETCH, { groups, isStable })).groups);
-    return errorsOf([group, ...group.topics.flatMap(({ partitions }) => partitions)]);
-  };
-  expect(await errors(true)).toEqual([CODE.notCoordinator, CODE.unstableOffsetCommit]);
-  expect(await errors(false)).toEqual([
-    CODE.notCoordinator,
-    CODE.unstableOffsetCommit,
-    CODE.notCoordinator,
-  ]);
-});
-
-test.if(OLD?.isBuilt === true)(
-  "a leader of 0.4.0 changes only the topics on which a follower's user has admin",
-  async () => {
-    await using mixed = await makeCluster({});
-    const env = { ...KAFKA_ENV, RF_BEARER_TOKENS: "dev" };
-    const RF_USERS = JSON.stringify({
-      app: { secret: NARROW, consume: "in", write: "out", admin: "app-*" },
-      writer: { secret: WRITER, write: "*" },
-    });
-    mixed.node(1).program = OLD?.program;
-    for (const node of mixed.nodes) node.start({ ...env, RF_USERS });
-    await mixed.ready();
-    await mixed.transfer(mixed.node(1));
-    await mixed.until(
-      "level 4",
-      async () => (await mixed.node(2).featureLevel()) === 4 || undefined,
-    );
-    const errors = async (token: string, api: typeof CREATE_TOPICS, request: object) => {
-      using client = await clientOf(mixed.node(2), token);
-      return errorsOf((await client.ask(api, request, 4)).topics);
-    };
-    const names = ["in", "out", "app-log"];
-    const denied = CODE.topicAuthorizationFailed;
-
-    expect(await errors(NARROW, CREATE_TOPICS, creation(...names))).toEqual([denied, denied, 0]);
-    expect(await errors("dev", CREATE_TOPICS, creation("in", "out"))).toEqual([0, 0]);
-    const deletion = { names, timeoutMs };
-    expect(await errors(WRITER, DELETE_TOPICS, deletion)).toEqual([denied, denied, denied]);
-    expect(await errors(NARROW, DELETE_TOPICS, deletion)).toEqual([denied, denied, 0]);
-  },
-);

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { Prng } from "../../../src/base/lib/prng.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import { METADATA } from "../../../src/server/kafka/metadata.ts";
 import { isAvailable } from "../../support/available.ts";
@@ -14,7 +13,6 @@ import { expected, randomRecords } from "../../support/fuzz/kafka-parsers.ts";
 import { KafkaClient, only } from "../../support/kafka.ts";
 import type { Cluster, ClusterNode } from "../../support/process/cluster.ts";
 import { kafkaCluster } from "../../support/process/kafka-cluster.ts";
-import { RELEASES } from "../../support/process/releases.ts";
 
 const ROUNDS = Number(process.env["ROUNDS"] ?? 3);
 setDefaultTimeout(300_000 + ROUNDS * 60_000);
@@ -86,17 +84,6 @@ function startClients(cluster: Cluster, addresses: readonly string[]) {
   };
 }
 
-/** Whether a listener answers an ApiVersions request of version 0. */
-function answers(address: string): Promise<boolean> {
-  const [host = "", port] = address.split(":");
-  return new Promise((resolve) => {
-    const socket = connect(Number(port), host);
-    socket.on("data", () => resolve(socket.destroy().destroyed));
-    socket.on("error", () => undefined).on("close", () => resolve(false));
-    socket.write(Uint8Array.of(0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0));
-  });
-}
-
 describe.if(hasClients)("an idempotent producer and a group of three", () => {
   test(`lose, double and reorder nothing while the leader is killed ${ROUNDS} times`, async () => {
     const [made, addresses] = await kafkaCluster();
@@ -118,46 +105,6 @@ describe.if(hasClients)("an idempotent producer and a group of three", () => {
     await clients.check();
     await cluster.same();
   });
-
-  const release = RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE.kafka);
-  test.if(release?.isBuilt === true)(
-    `are served once the last node is upgraded from ${release?.version}, and not before`,
-    async () => {
-      const [made, addresses] = await kafkaCluster();
-      await using cluster = made;
-      for (const node of cluster.nodes) {
-        node.program = release?.program;
-        node.start();
-      }
-      await cluster.ready();
-      await createTopic(cluster);
-      const upgrade = async (node: ClusterNode): Promise<void> => {
-        await node.kill("SIGTERM");
-        node.program = undefined;
-        node.start();
-        await cluster.ready();
-      };
-
-      await upgrade(cluster.node(0));
-      await upgrade(cluster.node(1));
-      await cluster.transfer(cluster.node(0));
-      await using clients = startClients(cluster, addresses);
-      await cluster.same();
-      expect(await Promise.all(addresses.map(answers))).toEqual([false, false, false]);
-      const events = cluster.node(2).lines.map(({ event }) => event);
-      expect(events).not.toContain("peer_message_malformed");
-
-      await upgrade(cluster.node(2));
-      await clients.progress();
-      for (const address of addresses)
-        await cluster.until(
-          `${address} answers`,
-          async () => (await answers(address)) || undefined,
-        );
-      await clients.check();
-      await cluster.same();
-    },
-  );
 });
 
 test("a follower has a topic created, and sends its readers and writers to the leader", async () => {

@@ -10,10 +10,9 @@ import { DESCRIBE_CLUSTER, METADATA } from "../../../src/server/kafka/metadata.t
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { KafkaClient } from "../../support/kafka.ts";
-import { type Cluster, type ClusterNode, makeCluster } from "../../support/process/cluster.ts";
+import { type Cluster, makeCluster } from "../../support/process/cluster.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { spawnNode } from "../../support/process/node.ts";
-import { RELEASES } from "../../support/process/releases.ts";
 
 setDefaultTimeout(300_000);
 
@@ -60,11 +59,6 @@ async function expectTold(
   });
   expect(all).toEqual(expected.map(shown).sort());
 }
-
-const untilProblem = (cluster: Cluster, node: ClusterNode, code: string) =>
-  cluster.until(`${code} is shown`, async () =>
-    (await (await node.ask("/admin/problems")).text()).includes(code),
-  );
 
 test("clients of two listeners, one with TLS, get only its addresses, and work across a kill of the leader", async () => {
   const authority = await makeAuthority(["all"]);
@@ -138,44 +132,7 @@ test("clients of two listeners, one with TLS, get only its addresses, and work a
   }
 });
 
-const previous = RELEASES.find(({ version }) => version === "0.4.0");
-
-test.if(previous?.isBuilt === true)(
-  "named listeners wait for the last node of 0.4.0, and a node that lacks one is left out",
-  async () => {
-    await using cluster = await makeCluster({ priorities: [100, 50, 50] });
-    const [unnamed, named] = addressesOf(cluster);
-    const start = (node: ClusterNode, hasNamed: boolean): void =>
-      node.start({
-        RF_KAFKA_ADDR: shown(unnamed[node.number] as Address),
-        ...(hasNamed && {
-          RF_LISTENERS: JSON.stringify({ a: { addr: shown(named[node.number] as Address) } }),
-        }),
-      });
-    const [old, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
-    old.program = previous?.program;
-    for (const node of cluster.nodes) start(node, node !== old);
-    await cluster.ready();
-    await cluster.transfer(old);
-    for (const at of unnamed) await expectTold(cluster, at, unnamed);
-    await untilProblem(cluster, old, "listener_pending");
-    expect(await toldBy(named[1] as Address)).toBeUndefined();
-
-    await old.kill("SIGTERM");
-    old.program = undefined;
-    start(old, true);
-    await cluster.ready();
-    await expectTold(cluster, named[1], named);
-
-    await third.kill("SIGTERM");
-    start(third, false);
-    await expectTold(cluster, named[1], named.slice(0, 2));
-    await expectTold(cluster, unnamed[1], unnamed);
-    await untilProblem(cluster, second, "listener_missing");
-  },
-);
-
-test("a single node serves named listeners below level 5, and renews the certificate of each", async () => {
+test("a single node serves named listeners, and renews the certificate of each", async () => {
   const [former, next] = [await makeAuthority(["n"]), await makeAuthority(["n"])];
   using _certificates = { [Symbol.dispose]: () => void [former.clean(), next.clean()] };
   const [used, renewed] = [former.pathsOf("n"), next.pathsOf("n")];
@@ -188,7 +145,6 @@ test("a single node serves named listeners below level 5, and renews the certifi
     dataDir: join(testDirectory(), "data"),
     env: {
       RF_LISTENERS: JSON.stringify(listeners),
-      RF_FEATURE_LEVEL_MAX: "4",
       RF_TLS_CERT: used.certPath,
       RF_TLS_KEY: used.keyPath,
     },

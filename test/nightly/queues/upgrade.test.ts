@@ -146,7 +146,7 @@ test.if(OLD.isBuilt)(
   async () => {
     await using cluster = await makeCluster({ env: SMALL_SEGMENTS });
     for (const node of cluster.nodes) {
-      node.program = OLD.program;
+      node.program = RELEASES.at(-1).program;
       node.start();
     }
     await cluster.ready();

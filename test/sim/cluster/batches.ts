@@ -3,7 +3,6 @@
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { opened } from "../../../src/base/model/batches/open.ts";
 import { isBatch, packedCodecOf } from "../../../src/base/model/batches/whole.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { CODEC, type RecordSlice } from "../../../src/base/model/record.ts";
 import type { RecordRead } from "../../../src/engine/broker/record-reads.ts";
 import type { KafkaRecord } from "../../support/kafka-batch.ts";
@@ -31,8 +30,8 @@ export class WholeBatches {
 
   /** The number of records of the next batch if it is sent in Kafka's format, and otherwise 0. */
   drawCount(): number {
-    const { plan, ledger } = this.#world;
-    const isAllowed = plan.features.batches > 0 && ledger.featureLevel >= FEATURE.wholeBatches;
+    const { plan } = this.#world;
+    const isAllowed = plan.features.batches > 0;
     return isAllowed && this.prng.chance(0.6) ? 1 + this.prng.below(RECORDS_MAX) : 0;
   }
 

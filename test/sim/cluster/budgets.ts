@@ -2,12 +2,7 @@
 // to what the limits count, and deleting everything gives every budget back.
 
 import { encodeText } from "../../../src/base/lib/bytes.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
-import { namespaceScope } from "../../../src/engine/broker/idempotency.ts";
-import {
-  EMPTY_NAMESPACE_BYTES,
-  KEY_OVERHEAD_BYTES,
-} from "../../../src/engine/broker/kv/key-budget.ts";
+import { KEY_OVERHEAD_BYTES } from "../../../src/engine/broker/kv/key-budget.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
 import type { KvState } from "../../../src/engine/kv/mod.ts";
 import { KV_TUNING } from "../../../src/engine/kv/tuning.ts";
@@ -104,12 +99,6 @@ export class Budgets {
 
 /** What a node counts towards its limits. Idempotency keys and producers stay for a time by design. */
 function usedBy({ state, kv }: Replica, broker: Broker): Record<string, number> {
-  // An empty namespace stays at an old feature level, and then for as long as the idempotency keys of that time.
-  const staying = [...kv.namespaces()].filter(
-    ({ id }) =>
-      state.featureLevel < FEATURE.namespaceRemoval ||
-      state.keys.hasAfter(namespaceScope(id), Number.NEGATIVE_INFINITY),
-  );
   return {
     topics: state.topicCount,
     partitions: state.partitionCount,
@@ -124,9 +113,6 @@ function usedBy({ state, kv }: Replica, broker: Broker): Record<string, number> 
     "bytes of keys": kv.liveBytes,
     deadlines: kv.deadlineCount,
     namespaces: kv.occupiedCount,
-    "bytes of the budget of keys": Math.max(
-      0,
-      broker.keyBudget.countedBytes - staying.length * EMPTY_NAMESPACE_BYTES,
-    ),
+    "bytes of the budget of keys": Math.max(0, broker.keyBudget.countedBytes),
   };
 }

@@ -1,7 +1,7 @@
 // The complete plan of a seed. Each drawn feature adds its thresholds, from its own generator, and turns no other feature off.
 
 import type { Prng } from "../../../src/base/lib/prng.ts";
-import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from "../../../src/base/model/features.ts";
 import { drawFeatures, type Overrides } from "../features.ts";
 import { drawSorting } from "../sorting.ts";
 import { withCompaction } from "./compaction.ts";
@@ -14,18 +14,6 @@ import { withSchedules } from "./schedules.ts";
 import { withWideTopics } from "./sorts.ts";
 
 const KIB = 1024;
-/** The feature levels before and after an upgrade. Releases have the levels 0 and 2 to 8. */
-const UPGRADES = [
-  { from: 0, to: FEATURE_LEVEL },
-  { from: 2, to: 3 },
-  { from: 2, to: FEATURE_LEVEL },
-  { from: 3, to: FEATURE_LEVEL },
-  { from: 4, to: FEATURE_LEVEL },
-  { from: 5, to: FEATURE_LEVEL },
-  { from: 6, to: FEATURE_LEVEL },
-  { from: 7, to: FEATURE_LEVEL },
-  { from: 8, to: FEATURE_LEVEL },
-];
 
 /** Draws the complete plan of a seed. */
 export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): ClusterPlan {
@@ -42,7 +30,8 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
   if (features.zstd) plan = withCompressedFiles(plan, prng.fork("compression plan"));
   if (features.wide) plan = withWideTopics(plan, prng.fork("wide"));
   const pick = picker(prng.fork("circumstances"));
-  const upgrade = pick(UPGRADES);
+  // The draw keeps the plans of known seeds.
+  const upgrade = pick([{ from: FEATURE_LEVEL_MIN, to: FEATURE_LEVEL }]);
   const unsentBytesMax = pick([plan.unsentBytesMax, 32 * KIB, 4 * KIB]);
   plan = {
     ...plan,
@@ -52,8 +41,7 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
     rollsEarly: pick([true, true, false]),
     changesPolicy: pick([true, false]),
     linkBytesPerSecond: pick([plan.linkBytesPerSecond, 4096 * KIB, 512 * KIB]),
-    // An old version sends its list of files as one message, whatever the limit.
-    unsentBytesMax: features.upgrade ? plan.unsentBytesMax : unsentBytesMax,
+    unsentBytesMax,
     tuning: { ...plan.tuning, replica: { listPieceBytes: 2 * KIB, ...plan.tuning.replica } },
   };
   if (features.upgrade && plan.finishesUpgrade) {

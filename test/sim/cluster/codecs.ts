@@ -1,6 +1,5 @@
 // Encoded records of simulated producers, which may name the codec of their batch. The ledger and every read compare it.
 
-import { FEATURE } from "../../../src/base/model/features.ts";
 import {
   CODEC,
   putRecord,
@@ -10,11 +9,9 @@ import {
 } from "../../../src/base/model/record.ts";
 import type { ClusterWorld } from "./world.ts";
 
-/** Draws the codec of a batch; 0 unless the plan has codecs and the feature level allows them. */
-export const drawCodec = ({ plan, ledger, codecPrng }: ClusterWorld): number =>
-  plan.features.codecs && ledger.featureLevel >= FEATURE.recordCodecs
-    ? codecPrng.below(CODEC.zstd + 1)
-    : 0;
+/** Draws the codec of a batch; 0 unless the plan has codecs. */
+export const drawCodec = ({ plan, codecPrng }: ClusterWorld): number =>
+  plan.features.codecs ? codecPrng.below(CODEC.zstd + 1) : 0;
 
 /** Encodes a record as Kafka's listener does. */
 export function recordOf(

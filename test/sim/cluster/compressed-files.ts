@@ -2,7 +2,6 @@
 // bit anywhere in a compressed file must be found and repaired.
 
 import type { Prng } from "../../../src/base/lib/prng.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { compressedName } from "../../../src/engine/log/format/compressed.ts";
 import { COMPRESSED_FORMAT } from "../../../src/engine/log/format/files.ts";
 import { nameOf } from "../../../src/engine/log/live-segment.ts";
@@ -50,15 +49,6 @@ export class CompressedFiles {
       run(job, token);
       if (job.kind === "finish_blocks") {
         this.counts.compressed += 1;
-        // A node that catches up goes by the level of its cluster, and at level 4 by what all members support.
-        const { ledger, members, nodes, plan } = this.#world;
-        const levels = nodes.filter((one) => members.has(one)).map((one) => one.featureLevelMax);
-        // The last member of that level may be upgraded while a file is being compressed.
-        const isDue = [Math.min(...levels), plan.upgrade?.from].includes(FEATURE.compressedFiles);
-        claim(
-          ledger.featureLevel >= FEATURE.compressedFiles || isDue,
-          `${node.id} compresses too early`,
-        );
         const isRefused = node.hasRot || (readMeta(disk.files)?.format ?? 0) >= COMPRESSED_FORMAT;
         claim(isRefused || node.isLossy, `An old version would open the files of ${node.id}`);
       }

@@ -1,7 +1,6 @@
 // Judges the cancel marks of work queues, and compares the replies to discards and redrives with what the log has taken.
 
 import { COMMAND, type CommandCursor } from "../../../src/base/model/command-codec.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { offsetOfJobKey, queueOfJobKey } from "../../../src/base/model/job-key.ts";
 import type { KeyedCommand } from "../../../src/base/model/keyed-commands.ts";
 import { messageOffsetOf, SETTLED, trackedJobOf } from "../../../src/base/model/queue-codec.ts";
@@ -25,8 +24,7 @@ export class DiscardLedger {
   }
 
   /** Checks a command that sets or removes a mark. The job stays settled after the removal. */
-  mark(command: KeyedCommand, level: number): void {
-    claim(level >= FEATURE.cancelMarks, `A job is marked at feature level ${level}`);
+  mark(command: KeyedCommand): void {
     if (command.kind === "keyedSet") this.#took(queueOfJobKey(command), "discarded");
     const queue = this.#ledger.byId(queueOfJobKey(command));
     if (queue?.topic.isAlive !== true) return;

@@ -1,6 +1,5 @@
 // Checks the successors of packs: each has the records that a restore needs, and in the end none has a deleted record.
 
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { packKey, parsePackKey } from "../../../src/engine/bucket/layout.ts";
 import { type PackRow, parseHead } from "../../../src/engine/bucket/packs/format.ts";
 import type { TopicsState } from "../../../src/engine/topics/mod.ts";
@@ -19,14 +18,12 @@ export class ErasureJudge {
   readonly #store: SimBucket;
   /** The start offsets of each topic, from each index on at which they changed. */
   readonly #starts = new Map<number, { index: number; offsets: readonly number[] }[]>();
-  #level = 0;
 
   constructor(store: SimBucket) {
     this.#store = store;
   }
 
   applied(index: number, state: TopicsState): void {
-    this.#level = state.featureLevel;
     for (const { id, startOffset } of state.topics()) {
       const history = this.#starts.get(id) ?? [];
       if (history.at(-1)?.offsets.join() !== startOffset.join())
@@ -43,7 +40,6 @@ export class ErasureJudge {
       others.length > 0,
       `${key} is deleted, although a restore from the checkpoint at ${horizon} needs it`,
     );
-    claim(this.#level >= FEATURE.packSuccessors, `${key} is replaced at level ${this.#level}`);
     const starts = this.#startsAt(key, horizon);
     for (const other of others) {
       const rows = this.#rowsOf(other);
@@ -60,7 +56,6 @@ export class ErasureJudge {
 
   /** Whether an object is a pack with records that were deleted at an index. */
   hasDeleted(key: string, index: number): boolean {
-    if (this.#level < FEATURE.packSuccessors) return false;
     const starts = this.#startsAt(key, index);
     return this.#rowsOf(key).some(
       (row, at) => row.blocks > 0 && row.firstOffset < (starts[at] ?? 0),

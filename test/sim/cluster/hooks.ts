@@ -3,7 +3,6 @@
 
 import { encodeText } from "../../../src/base/lib/bytes.ts";
 import type { Prng } from "../../../src/base/lib/prng.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import type { Received } from "../../../src/engine/broker/mod.ts";
 import { claim } from "../shadow.ts";
 import type { Client } from "./clients.ts";
@@ -52,9 +51,8 @@ export class HookCalls {
     const { hookEventsMax = 0 } = world.plan.tuning.broker ?? {};
     world.ledger.onEntry.push((index, state, header, bytes) => {
       this.ledger.take(header, bytes, state);
-      const allowed = state.featureLevel < FEATURE.hooks ? 0 : hookEventsMax;
       const { size } = this.ledger.remembered;
-      claim(size <= allowed, `Entry ${index} makes ${size} events of ${allowed}`);
+      claim(size <= hookEventsMax, `Entry ${index} makes ${size} events of ${hookEventsMax}`);
     });
   }
 
@@ -129,8 +127,7 @@ export class HookCalls {
     const wasStored = this.ledger.recordsOf(topicId, event).length > 0;
     const record = { key, headers: undefined, value };
     // Every other event has the same content as others, and only its delivery id tells it apart.
-    const isDelivery =
-      replica.state.featureLevel >= FEATURE.hookDeliveries && /[13579]$/.test(event);
+    const isDelivery = /[13579]$/.test(event);
     const identity = isDelivery
       ? { digest: digestOf(event.slice(-1)), delivery: digestOf(event) }
       : { digest: digestOf(event) };

@@ -4,7 +4,7 @@
 
 import { decodeText, viewOf } from "../../../src/base/lib/bytes.ts";
 import { opened } from "../../../src/base/model/batches/open.ts";
-import { type ChunkData, isBatch } from "../../../src/base/model/batches/whole.ts";
+import type { ChunkData } from "../../../src/base/model/batches/whole.ts";
 import type { Membership } from "../../../src/base/model/cluster.ts";
 import {
   COMMAND,
@@ -12,7 +12,7 @@ import {
   type ControlCommand,
   isMessage,
 } from "../../../src/base/model/command-codec.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
+import { FEATURE_LEVEL_MIN } from "../../../src/base/model/features.ts";
 import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
 import { KvReader } from "../../../src/base/model/kv-codec.ts";
 import { RecordCursor } from "../../../src/base/model/record.ts";
@@ -33,6 +33,9 @@ import type { Verdict } from "./readable.ts";
 import { TIMED_TOPICS } from "./schedule-ledger.ts";
 import { SizeLedger } from "./size-ledger.ts";
 import { TransactionLedger } from "./transaction-ledger.ts";
+
+/** What a leader writes before it takes requests. */
+const OF_ANY_LEVEL = [COMMAND.settings, COMMAND.featureLevel];
 
 /** The topics whose records have a model of their own. */
 const JUDGED_APART = [...TIMED_TOPICS, ...HOOKED_TOPICS];
@@ -216,12 +219,12 @@ export class Ledger {
     const commands = this.#commands.reset(bytes, viewOf(bytes), start, start + header.commandBytes);
     let data = ENTRY_HEADER_BYTES;
     while (commands.next()) {
+      claim(
+        this.#featureLevel >= FEATURE_LEVEL_MIN || OF_ANY_LEVEL.includes(commands.kind),
+        `Entry ${header.index} has command ${commands.kind} at feature level ${this.#featureLevel}`,
+      );
       if (commands.kind === COMMAND.chunk) {
         const stored = { bytes, start: data, end: data + commands.chunkDataBytes };
-        claim(
-          !isBatch(stored) || this.#featureLevel >= FEATURE.wholeBatches,
-          `Entry ${header.index} has a whole batch at feature level ${this.#featureLevel}`,
-        );
         const records = opened(stored);
         this.sizes.chunk(commands, records);
         if (commands.topicId === this.deadLettersId) this.#deadLetters(commands, bytes, data);
@@ -233,10 +236,6 @@ export class Ledger {
       else if (commands.kind === COMMAND.groupPositioned) this.#positioned(commands, header.index);
       else if (commands.kind === COMMAND.groupDeleted) this.#forget(commands);
       else if (commands.kind === COMMAND.groupReset) {
-        claim(
-          this.#featureLevel >= FEATURE.groupReset,
-          `A group was reset at feature level ${this.#featureLevel}`,
-        );
         this.#forget(commands);
         this.#commit(commands);
       } else if (isMessage(commands.kind)) this.queues.message(commands, header);
@@ -250,7 +249,7 @@ export class Ledger {
         this.#control(control, header.index);
       }
     }
-    this.queues.entryEnds(header.index, this.#featureLevel);
+    this.queues.entryEnds(header.index);
   }
 
   #deadLetters(commands: CommandCursor, bytes: Uint8Array, start: number): void {
@@ -332,7 +331,7 @@ export class Ledger {
     const place = viewOf(value).getUint32(4, true);
     claim(produce?.isRecord(place, value, cursor) === true, `The copy for ${to} has other bytes`);
     const copy = { produce, place, copiedFor: to.split("/")[2] ?? "" };
-    this.queues.copied(topic, copy, this.#featureLevel >= FEATURE.queueReturns);
+    this.queues.copied(topic, copy);
     return copy;
   }
 
@@ -395,10 +394,6 @@ export class Ledger {
   }
 
   #grown(command: Extract<ControlCommand, { kind: "topicCreated" }>): void {
-    claim(
-      this.#featureLevel >= FEATURE.topicGrowth,
-      `Topic ${command.name} grew at feature level ${this.#featureLevel}`,
-    );
     const topic = this.topics.get(command.topicId);
     if (topic === undefined) return;
     claim(
@@ -469,11 +464,8 @@ export class Ledger {
       }
       case "keyedSet":
       case "keyedRemoved":
-        claim(this.#featureLevel >= FEATURE.kafka, `Entry ${index} has a keyed command too early`);
-        if (command.table === KEYED_TABLE.deadJob)
-          this.queues.verbs.dead(command, this.#featureLevel);
-        else if (command.table === KEYED_TABLE.cancelMark)
-          this.queues.discards.mark(command, this.#featureLevel);
+        if (command.table === KEYED_TABLE.deadJob) this.queues.verbs.dead(command);
+        else if (command.table === KEYED_TABLE.cancelMark) this.queues.discards.mark(command);
         return;
       case "queueDeleted":
         this.queues.delete(command.queueId);

@@ -5,7 +5,6 @@
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { UNNAMED_LISTENER } from "../../../src/base/model/cluster.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/base/model/produce.ts";
 import type { Produced } from "../outcomes.ts";
 import { claim } from "../shadow.ts";
@@ -124,7 +123,7 @@ export class IdempotentProducers {
     if (producer.stream !== undefined) producer.connection = undefined;
     producer.stream = undefined;
     const alive = [...ledger.topics.values()].filter(({ isAlive }) => isAlive);
-    if (alive.length === 0 || ledger.featureLevel < FEATURE.kafka) return;
+    if (alive.length === 0) return;
     const topic = alive[this.#prng.below(alive.length)] as LedgerTopic;
     producer.stream = {
       topic,
@@ -178,10 +177,6 @@ export class IdempotentProducers {
           `Broker ${number} of ${owner} is now ${host}`,
         );
         claim(listenersAt(port).includes(name), `${host} has outlasted its listener`);
-        claim(
-          name === UNNAMED_LISTENER || broker.servesNamedListeners,
-          `${host} is listed below its level`,
-        );
         this.#nodeOfNumber.set(number, nodeId);
       }
   }

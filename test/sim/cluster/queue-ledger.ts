@@ -323,12 +323,12 @@ export class QueueLedger {
     return taken;
   }
 
-  /** Checks a record that a redrive has appended to a topic. @param mayReturn Whether the feature level lets it use the original. */
-  copied(topic: LedgerTopic, copy: Omit<LedgerRecord, "timeMs">, mayReturn: boolean): void {
+  /** Checks a record that a redrive has appended to a topic. */
+  copied(topic: LedgerTopic, copy: Omit<LedgerRecord, "timeMs">): void {
     const job = jobOf(topic.name, copy);
     const isGone = ({ queue, partition, offset }: Letter): boolean =>
       queue?.topic !== topic || offset < (topic.partitions[partition]?.floor ?? 0);
-    const letter = this.#takeLetter(job, copy.copiedFor ?? "", (one) => !mayReturn || isGone(one));
+    const letter = this.#takeLetter(job, copy.copiedFor ?? "", isGone);
     claim(
       letter !== undefined,
       `Job ${job} is appended again for ${copy.copiedFor} without a dead letter whose record is gone`,
@@ -402,8 +402,8 @@ export class QueueLedger {
   }
 
   /** Checks at the end of a log entry that each dead letter in it comes with the settlement of its original message. */
-  entryEnds(index: number, level: number): void {
-    this.verbs.entryEnds(index, level);
+  entryEnds(index: number): void {
+    this.verbs.entryEnds(index);
     const [copy] = this.#copies;
     claim(copy === undefined, `Entry ${index} copies message ${copy}, and does not give it up`);
   }

@@ -3,7 +3,6 @@
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { Result } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import type { QueueSettings } from "../../../src/base/model/queue.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
 import { claim } from "../shadow.ts";
@@ -55,17 +54,12 @@ export class QueueSteering {
   }
 
   get #isOn(): boolean {
-    const { plan, ledger } = this.#world;
-    return plan.features.steering > 0 && ledger.featureLevel >= FEATURE.queueAdmin;
+    return this.#world.plan.features.steering > 0;
   }
 
   /** The time limit and the rate of every queue of this seed. */
   get limits(): Limits {
-    return this.#isOn ? { ...this.#limits, ...(!this.hasVerbs && { leasedMax: undefined }) } : {};
-  }
-
-  get hasVerbs(): boolean {
-    return this.#world.ledger.featureLevel >= FEATURE.queueVerbs;
+    return this.#isOn ? this.#limits : {};
   }
 
   /** Sometimes starts a request of the operator. @returns whether it did. */

@@ -79,7 +79,6 @@ export class QueueCalls {
       limitMax: Infinity,
       // A small pool can be the limit of tracked jobs at any time.
       tuning: { ...plan.tuning.broker, ...(plan.features.pool && { queueMessagesMax: 0 }) },
-      isUpgraded: plan.upgrade !== undefined,
       mayStall: (topicId, partition) =>
         (ledger.state.byId(topicId)?.packedEnd[partition] ?? 0) > 0 ||
         nodes.some(
@@ -148,8 +147,7 @@ export class QueueCalls {
         deadLetter: this.#pick([DEAD_LETTERS, ""]),
         isRetaining: this.#prng.chance(0.2) || undefined,
       }),
-      isCoalescing:
-        (group === "keyed" && this.steering.hasVerbs && this.#prng.chance(0.6)) || undefined,
+      isCoalescing: (group === "keyed" && this.#prng.chance(0.6)) || undefined,
       ...this.steering.limits,
     };
     // All queues share one dead-letter topic, which the ledger knows.

@@ -2,7 +2,6 @@
 // Nodes die inside and between its jobs.
 
 import type { Prng } from "../../../src/base/lib/prng.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { parseCheckpointKey, parseLogKey } from "../../../src/engine/bucket/layout.ts";
 import type { Replica } from "../../../src/engine/replica/mod.ts";
 import { claim } from "../shadow.ts";
@@ -69,22 +68,6 @@ export class Sorts {
   /** Watches a node that has opened its log. */
   watch(node: ClusterNode, replica: Replica): void {
     const world = this.#world;
-    const { disk } = replica;
-    const run = disk.run.bind(disk);
-    disk.run = (job, token) => {
-      // Reclaiming and compaction by key write such entries too.
-      const form = "content" in job && "form" in job.content ? job.content.form : undefined;
-      const { isSorted, isInTime } = (job.kind === "begin_draft" ? job.form : form) ?? {};
-      claim(
-        !isInTime || world.ledger.featureLevel >= FEATURE.timeArchives,
-        `${node.id} keeps the order of time at feature level ${world.ledger.featureLevel}`,
-      );
-      claim(
-        !isSorted || world.ledger.featureLevel >= FEATURE.sortedArchives,
-        `${node.id} writes sorted entries at feature level ${world.ledger.featureLevel}`,
-      );
-      run(job, token);
-    };
     watchSorts(replica, {
       limits: world.plan.limits,
       begins: (lastIndex) => this.#begins(node, replica, lastIndex),

@@ -3,7 +3,6 @@
 
 import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
 import type { Prng } from "../../../src/base/lib/prng.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import type { Caller } from "../../../src/engine/broker/groups/classic-protocol.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
 import { claim } from "../shadow.ts";
@@ -47,9 +46,9 @@ export class SteadyMembers {
     this.#callHttp(node, broker, topic, `s${this.#prng.below(2)}`);
   }
 
-  #stores({ featureLevel, replica }: Broker): boolean {
+  #stores({ replica }: Broker): boolean {
     this.#wasOut ||= replica.log.space.isOut;
-    return featureLevel >= FEATURE.storedGroups && !this.#wasOut;
+    return !this.#wasOut;
   }
 
   #callKafka(node: ClusterNode, broker: Broker): void {
@@ -128,11 +127,11 @@ export class SteadyMembers {
       if (!this.#prng.chance(CHANGE_CHANCE)) return;
     }
     const promise = course.change(broker);
-    const joining = { topicId: topic.id, group: GROUP, member, sessionMs: SESSION_MS, held: [] };
+    const joining = { topicId: topic.id, group: GROUP, member, sessionMs: SESSION_MS };
     const seat = broker.groupMembers.join(joining);
     const share = seat.ok ? broker.groupMembers.assignment(seat.value, joining, 0) : undefined;
     const confirmed = share && broker.groupMembers.confirm(joining);
-    if (share === undefined || confirmed === undefined) return;
+    if (share === undefined) return;
     this.#world.later(node, confirmed, ({ ok }) => {
       if (ok && this.#stores(broker)) promise({ topic, generation: share.generation });
     });

@@ -7,7 +7,6 @@ import { encodeText } from "../../../src/base/lib/bytes.ts";
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { fail, type Result, succeed } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/base/model/produce.ts";
 import { encodeHeaders } from "../../../src/base/model/record.ts";
 import { ALL_TOPICS, scopeOf } from "../../../src/base/model/scopes.ts";
@@ -102,8 +101,8 @@ export class Transactors {
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
   readonly #tokens: Prng;
-  /** The feature level before the first id was taken, and whether the producers are teams. */
-  #start: { readonly level: number; readonly hasTenants: boolean } | undefined;
+  /** Whether the producers are teams. It is drawn with the first id. */
+  #hasTenants: boolean | undefined;
   readonly #clients: Client[];
   readonly #waiters: ((answer: Answer) => void)[] = [];
 
@@ -190,7 +189,7 @@ export class Transactors {
   resume(files: SimDirectory, index: number): void {
     const { ledger, plan } = this.#world;
     const torn = ledger.transactions.endedAfter(index).slice(0, 8);
-    if (torn.length === 0 || (this.#start?.level ?? 0) < FEATURE.taggedIds) return;
+    if (torn.length === 0) return;
     const before = observeApplied(() => undefined);
     try {
       const disk = new SimDisk({ prng: this.#prng.fork(`restored ${index}`) }, files);
@@ -226,7 +225,7 @@ export class Transactors {
 
   /** Teams that wrote the same topic under their one name would fence each other. */
   #mayWrite(number: number | undefined, topicId: number): boolean {
-    return this.#start?.hasTenants !== true || topicId % this.#clients.length === number;
+    return this.#hasTenants !== true || topicId % this.#clients.length === number;
   }
 
   *#live(number: number): Script {
@@ -235,7 +234,7 @@ export class Transactors {
     while (!clients.isClosing) {
       yield 1 + this.#prng.below(PAUSE_MS_MAX);
       const alive = [...ledger.topics.values()].filter(({ isAlive }) => isAlive);
-      if (alive.length === 0 || ledger.featureLevel < FEATURE.kafka) continue;
+      if (alive.length === 0) continue;
       run ??= yield* this.#init(number);
       const topics = alive.filter(({ id }) => this.#mayWrite(run?.number, id));
       if (topics.length === 0) continue;
@@ -257,14 +256,13 @@ export class Transactors {
   }
 
   *#init(number: number, last?: Run): Script<Run> {
-    const level = this.#world.ledger.featureLevel;
-    this.#start ??= { level, hasTenants: level >= FEATURE.scopedIds && this.#tokens.chance(0.5) };
-    const { hasTenants } = this.#start;
+    this.#hasTenants ??= this.#tokens.chance(0.5);
+    const hasTenants = this.#hasTenants;
     const group = `txn-${number}`;
     const name = hasTenants ? "app" : group;
     const pattern = `team${number}.${this.#tokens.below(6)}`;
     const scope = hasTenants ? scopeOf([pattern, ...(last?.sender.scope.split("+") ?? [])]) : "";
-    const isVersionTwo = level >= FEATURE.loggedTransactions && this.#prng.chance(0.5);
+    const isVersionTwo = this.#prng.chance(0.5);
     const sender = {
       name,
       scope,
@@ -313,7 +311,6 @@ export class Transactors {
   ): Script<{ isCommitted: boolean; next: Run } | undefined> {
     const { sender } = run;
     const { ledger } = this.#world;
-    const isLogged = ledger.featureLevel >= FEATURE.loggedTransactions;
     const began = { nowMs: this.#world.now, entry: ledger.at(ledger.lastIndex) };
     let answer: Answer = succeed(undefined);
     if (!sender.isVersionTwo)
@@ -344,7 +341,7 @@ export class Transactors {
     const freshId = this.#freshId();
     answer = yield {
       name: isCommitted ? "commit" : "abort",
-      mayBeLate: isLogged,
+      mayBeLate: true,
       send: (broker, connectedMs) =>
         broker.kafkaTransactions.end({ ...sender, connectedMs }, isCommitted, freshId),
     };
@@ -353,7 +350,7 @@ export class Transactors {
       const logMs = (last?.timestampMs ?? 0) - (began.entry?.timestampMs ?? 0);
       const isOverdue = 1.1 * Math.max(logMs, this.#world.now - began.nowMs) >= run.timeoutMs;
       claim(
-        !isLogged || (answer.error === "producerFenced" && (isOverdue || run.mayBeFenced)),
+        answer.error === "producerFenced" && (isOverdue || run.mayBeFenced),
         `Transaction ${one.number} cannot end: ${answer.error}`,
       );
       return undefined;

@@ -1,6 +1,5 @@
 // Judges what work queues do beyond leasing and settling: they keep dead jobs, merge and cancel jobs, and limit their leases.
 
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { offsetOfJobKey, queueOfJobKey } from "../../../src/base/model/job-key.ts";
 import type { KeyedCommand } from "../../../src/base/model/keyed-commands.ts";
 import type { TrackedJob } from "../../../src/base/model/queue.ts";
@@ -20,11 +19,8 @@ export class VerbLedger {
   readonly #ledger: QueueLedger;
   readonly #kept = new Set<string>();
   readonly #merging = new Set<LedgerQueue>();
-  /** The jobs that came back at a level that marks them. */
+  /** The jobs that came back. */
   readonly #marked = new Set<string>();
-  #level = 0;
-  /** The last entry that a leader may have built before it applied the level. */
-  #raisedBy = 0;
   /** What the current entry has begun, and must finish. */
   readonly #dying = new Set<string>();
   readonly #removed = new Map<string, boolean>();
@@ -48,8 +44,7 @@ export class VerbLedger {
   }
 
   /** Checks a command that keeps or removes a dead job. */
-  dead(command: KeyedCommand, level: number): void {
-    claim(level >= FEATURE.queueVerbs, "A dead job is kept too early");
+  dead(command: KeyedCommand): void {
     const queue = this.#ledger.byId(queueOfJobKey(command));
     if (queue?.topic.isAlive !== true) return;
     const [partition, offset] = [command.partition, offsetOfJobKey(command)];
@@ -70,7 +65,7 @@ export class VerbLedger {
   comesBack({ id }: LedgerQueue, place: string): true | undefined {
     const name = `${id} ${place}`;
     claim(!this.#kept.has(name), `Job ${name} comes back, and stays dead`);
-    if (this.#level >= FEATURE.queueVerbs) this.#marked.add(name);
+    this.#marked.add(name);
     if (!this.#removed.delete(name)) return undefined;
     this.counts.revived += 1;
     return true;
@@ -126,20 +121,17 @@ export class VerbLedger {
     if (leased === max) this.counts.atMax += 1;
   }
 
-  entryEnds(index: number, level: number): void {
+  entryEnds(index: number): void {
     const [merged] = this.#merged;
     claim(
       !merged,
       `Entry ${index} merges job ${merged?.job.offset} without a later one of its key`,
     );
     const [dropped] = this.#dying;
-    const mayDrop = this.#level < FEATURE.queueVerbs || index <= this.#raisedBy;
-    claim(dropped === undefined || mayDrop, `Entry ${index} drops job ${dropped}`);
+    claim(dropped === undefined, `Entry ${index} drops job ${dropped}`);
     for (const [name, isAllowed] of this.#removed)
       claim(isAllowed || this.mayForget, `Entry ${index} forgets the dead job ${name}`);
     this.#dying.clear();
     this.#removed.clear();
-    if (level > this.#level) this.#raisedBy = index + UNAPPLIED_MAX;
-    this.#level = level;
   }
 }

@@ -10,7 +10,7 @@ import {
   MissingOffsets,
 } from "../../../src/base/lib/fatal.ts";
 import { Prng } from "../../../src/base/lib/prng.ts";
-import { type Membership, NO_JOINT_FIELDS } from "../../../src/base/model/cluster.ts";
+import type { Membership } from "../../../src/base/model/cluster.ts";
 import { ColdFailure } from "../../../src/base/model/cold-reads.ts";
 import { META_FILE } from "../../../src/engine/log/format/metadata.ts";
 import { FileError, joinCluster, openIdentity } from "../../../src/engine/log/mod.ts";
@@ -423,7 +423,6 @@ export class ClusterWorld {
     const membership: Membership = {
       epoch: 1,
       voters: voters.map(({ id }) => id),
-      ...NO_JOINT_FIELDS,
       learners: [],
       members: voters.map((node, i) => ({
         nodeId: node.id,

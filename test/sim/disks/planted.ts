@@ -1,18 +1,17 @@
 // Bugs in the accounting of disk space, which the simulator must find.
 
-import { FEATURE } from "../../../src/base/model/features.ts";
 import { Compressor } from "../../../src/engine/log/compression/compressor.ts";
 import { DiskSpace } from "../../../src/engine/log/maintenance/space.ts";
-import { DiskBytes, diskBytesOf } from "../../../src/engine/log/mod.ts";
-import { IncomingFiles } from "../../../src/engine/log/peer-repair/incoming-files.ts";
+import { DiskBytes, diskBytesOf, PlainFiles } from "../../../src/engine/log/mod.ts";
 import { LiveSizes } from "../../../src/engine/log/reclaim/live-size.ts";
+import { FileSender } from "../../../src/engine/replica/peer-repair/file-transfer.ts";
 import { replace, type Stall } from "../cluster/replace.ts";
 import { only } from "../features.ts";
 import type { Findable } from "../search.ts";
 import { DISK_FEATURES, type DiskFeature, SEGMENT_BYTES } from "./plan.ts";
 
 const { allows, grant } = DiskSpace.prototype;
-const { verifyFile } = IncomingFiles.prototype;
+const { offer } = FileSender.prototype;
 const { of } = LiveSizes.prototype;
 
 export const DISK_PLANTED = {
@@ -38,10 +37,14 @@ export const DISK_PLANTED = {
     hint: 7,
     features: only(DISK_FEATURES, ["zstd", "peers", "compaction"]),
     plant: () => [
-      replace<{ storedTransfers: number }>(FEATURE, { storedTransfers: Infinity }),
-      replace(IncomingFiles.prototype, {
-        verifyFile(file, done) {
-          verifyFile.call(this, file, done, false);
+      replace(FileSender.prototype, {
+        offer(...asked) {
+          const undo = replace(PlainFiles.prototype, { compressedBytes: () => undefined });
+          try {
+            return offer.apply(this, asked);
+          } finally {
+            undo();
+          }
         },
       }),
     ],

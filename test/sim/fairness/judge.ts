@@ -15,8 +15,6 @@ interface Workload {
   readonly workers: number;
   readonly limitMax: number;
   readonly tuning: Partial<BrokerTuning> | undefined;
-  /** Whether the cluster may be too old for cancel marks. */
-  readonly isUpgraded?: boolean;
   /** Whether a fault may delay the reads of a partition. */
   readonly mayStall?: (topicId: number, partition: number) => boolean;
 }
@@ -158,8 +156,8 @@ export class FairnessJudge {
   }
 
   #mayTrackToDiscard({ topic, group }: LedgerQueue): boolean {
-    const { isUpgraded, tuning } = this.#workload;
-    const mayLackMarks = isUpgraded || tuning?.cancelMarksMax !== undefined;
+    const { tuning } = this.#workload;
+    const mayLackMarks = tuning?.cancelMarksMax !== undefined;
     const prefix = `${topic.name} ${group} ${mayLackMarks ? "" : "*"}`;
     return this.#ledger.queues.unwanted.values().some((name) => name.startsWith(prefix));
   }

@@ -3,7 +3,7 @@
 import * as v from "valibot";
 import { limits } from "../../../src/base/config/mod.ts";
 import { InvariantError } from "../../../src/base/lib/assert.ts";
-import { FEATURE } from "../../../src/base/model/features.ts";
+import { FEATURE_LEVEL_MIN } from "../../../src/base/model/features.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import type { Connection } from "../../../src/server/kafka/connection.ts";
 import type { Trace } from "../trace.ts";
@@ -179,7 +179,7 @@ export class Clients {
     const lines = [...this.#lines].filter((line) => line.node === node);
     const isNew = lines.length === 0 || this.#values.prng.chance(0.5);
     // The listener accepts no connection then.
-    if (isNew && node.serving.broker.featureLevel < FEATURE.kafka) return;
+    if (isNew && node.serving.broker.featureLevel < FEATURE_LEVEL_MIN) return;
     const line = isNew ? this.#connect(node) : this.#values.pick(lines);
     const open = this.#begin(node, `${dialect.api.name} v${dialect.version}`, body);
     if ((body as { acks?: number }).acks === 0) this.#end(open, "expects none");

@@ -177,7 +177,7 @@ export const GROUP_ROWS: readonly Row[] = [
   },
   {
     tables: ["transaction_bytes"],
-    tuning: { broker: { stagedBytesMax: 64_000 } },
+    tuning: { broker: { transactionBytesMax: 64_000 } },
     fills: {
       Kafka: byKafka(CODE.coordinatorLoading, async (client, i) =>
         (await transactor(() => client, `sink-${i}`)).open("b.t"),

@@ -42,8 +42,12 @@ export function bucketPlace(minio: Minio, name: string) {
     clusters,
     restore: (to: string, ...more: readonly string[]) =>
       run("restore", url, `${path}/${to}`, ...more),
-    start: (directory: string, more: Readonly<Record<string, string>> = {}) =>
-      startNode({ dataDir: `${path}/${directory}`, env: { ...env, ...QUICK, ...more } }),
+    start: (
+      directory: string,
+      more: Readonly<Record<string, string>> = {},
+      program?: readonly string[],
+    ) =>
+      startNode({ dataDir: `${path}/${directory}`, env: { ...env, ...QUICK, ...more }, program }),
     /** The keys with a prefix, as the nodes name them. */
     keys: async (prefix = "") =>
       (await Array.fromAsync(listAll(minio.bucket, `${name}/${prefix}`))).map(({ key }) =>

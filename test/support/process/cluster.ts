@@ -520,7 +520,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const listed = cluster.nodes.slice(0, options.nodes ?? 3);
     for (const node of listed) node.start();
     await cluster.ready(listed);
-    // The leader raises the feature level only after it has met every member. Until then, it answers `upgrade_pending`.
+    // The leader raises the feature level only after it has met every member.
     for (const node of listed)
       await cluster.until(
         `${node.id} has every feature`,

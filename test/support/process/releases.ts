@@ -28,3 +28,6 @@ export const RELEASES: readonly Release[] = readFileSync(join(ROOT, "test/releas
       isAvailable(`release ${version} (test/build-previous.sh)`, isBuilt);
     return { version, commit, featureLevel: Number(level), program: [binary], isBuilt };
   });
+
+export const releaseOf = (version: string): Release =>
+  RELEASES.find((one) => one.version === version) as Release;

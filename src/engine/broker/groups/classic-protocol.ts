@@ -25,7 +25,6 @@ export type GroupError =
   | "groupIdNotFound"
   | "groupSubscribedToTopic"
   | "topicAuthorizationFailed"
-  | "unsupportedVersion"
   | "fencedMemberEpoch"
   | "staleMemberEpoch"
   | "unreleasedInstanceId"

@@ -195,10 +195,7 @@ export const decodeStatement = (row: Uint8Array, group: string, memberId: string
     ? classicStatement(profileOf(row, group, memberId))
     : JSON.parse(decodeText(row.subarray(4)));
 
-/**
- * Owned partitions with their epochs of `keptSince`, or 0. A leader of version 0.4.0 drops the epochs when it rewrites the row. It
- * would copy a field of their own, although it does not keep them up to date.
- */
+/** Owned partitions with their epochs of `keptSince`, or 0. */
 type StoredPartitions = readonly [...TopicPartitions, epochs?: readonly number[]];
 
 /** The stored form of a holding. */

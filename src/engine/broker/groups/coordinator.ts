@@ -15,17 +15,11 @@ export interface Joining {
   readonly group: string;
   readonly member: string;
   readonly sessionMs: number;
-  /**
-   * The partitions of its last page, perhaps from an earlier leader. If given, it gets no partition that may still be held by a
-   * member which an earlier leader has not stored.
-   */
-  readonly held: readonly number[] | undefined;
 }
 
 /** One request of a member for a page. Only the newest request of a member gets partitions. */
 export interface Seat {
   readonly member: Member;
-  readonly isCautious: boolean;
 }
 
 /** The partitions that a member holds, and the generation with which it commits them. */
@@ -53,13 +47,6 @@ interface StoredMember {
   readonly since: readonly (readonly [partition: number, generation: number])[];
 }
 
-/** The last moment at which another leader may have had members that it has not stored. */
-export interface Unstored {
-  readonly atMs: number;
-  /** Later topics did not exist then. */
-  readonly lastTopicId: number;
-}
-
 interface Group {
   readonly key: string;
   readonly name: string;
@@ -67,12 +54,8 @@ interface Group {
   /** In the order in which they joined. */
   readonly members: Map<string, Member>;
   readonly owners: Map<number, Member>;
-  /** Partitions that no member of an earlier leader holds any more. */
-  readonly handedIn: Set<number>;
   readonly wakes: Set<() => void>;
   generation: number;
-  /** When a partition that was held back becomes free. */
-  freeMs: number;
 }
 
 const keyOf = (topicId: number, group: string): string => `${topicId} ${group}`;
@@ -82,7 +65,6 @@ export class Coordinator {
   readonly #groups = new Map<string, Group>();
   #generation = 0;
   readonly #changed: (place: GroupAddress) => void;
-  #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
   #nextCheckMs = Number.POSITIVE_INFINITY;
   /** Number of members of all groups. */
   size = 0;
@@ -93,9 +75,8 @@ export class Coordinator {
   }
 
   /** Starts a time as the leader. */
-  begin(term: number, unstored: Unstored): void {
+  begin(term: number): void {
     this.#generation = Math.max(this.#generation, term * TERM_GENERATIONS);
-    this.#unstored = unstored;
   }
 
   /** What a later leader needs to go on with a group. Undefined: it has no members. */
@@ -154,20 +135,15 @@ export class Coordinator {
   }
 
   /** Adds a member, or notes that it is done with its last page. Its earlier request, if that still waits, gets nothing. */
-  join(
-    { topicId, group: name, member: memberName, sessionMs, held }: Joining,
-    nowMs: number,
-  ): Seat {
+  join({ topicId, group: name, member: memberName, sessionMs }: Joining, nowMs: number): Seat {
     const group = this.#groups.get(keyOf(topicId, name)) ?? this.#addGroup(topicId, name);
     const known = group.members.get(memberName);
     const member = known ?? this.#addMember(group, memberName);
-    const { size } = group.handedIn;
-    for (const partition of held ?? []) group.handedIn.add(partition);
     if (member.sessionMs !== sessionMs) this.#touch(member);
     member.sessionMs = sessionMs;
-    member.seat = { member, isCautious: held !== undefined };
+    member.seat = { member };
     this.#extend(member, nowMs);
-    if (known === undefined || group.handedIn.size > size) wakeAll(group);
+    if (known === undefined) wakeAll(group);
     return member.seat;
   }
 
@@ -187,16 +163,8 @@ export class Coordinator {
     this.#extend(member, nowMs + waitMs);
     const quota = quotaOf(member, partitions);
     if (since.size > quota) this.#release(member, [...since.keys()].slice(quota));
-    const { atMs, lastTopicId } = this.#unstored;
-    const mayBeHeldMs = group.topicId <= lastTopicId ? atMs + member.sessionMs : 0;
-    const isHeldBack = seat.isCautious && nowMs < mayBeHeldMs;
     for (let partition = 0; partition < partitions && since.size < quota; partition++) {
       if (group.owners.has(partition)) continue;
-      if (isHeldBack && !group.handedIn.has(partition)) {
-        group.freeMs = Math.min(group.freeMs, mayBeHeldMs);
-        this.#nextCheckMs = Math.min(this.#nextCheckMs, mayBeHeldMs);
-        continue;
-      }
       group.generation = ++this.#generation;
       group.owners.set(partition, member);
       since.set(partition, group.generation);
@@ -251,17 +219,11 @@ export class Coordinator {
   tick(nowMs: number): void {
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = Number.POSITIVE_INFINITY;
-    for (const group of this.#groups.values()) {
+    for (const group of this.#groups.values())
       for (const member of group.members.values()) {
         if (member.deadlineMs <= nowMs) this.#remove(member);
         else this.#nextCheckMs = Math.min(this.#nextCheckMs, member.deadlineMs);
       }
-      if (group.freeMs <= nowMs) {
-        group.freeMs = Number.POSITIVE_INFINITY;
-        wakeAll(group);
-      }
-      this.#nextCheckMs = Math.min(this.#nextCheckMs, group.freeMs);
-    }
   }
 
   #addGroup(topicId: number, name: string): Group {
@@ -271,10 +233,8 @@ export class Coordinator {
       topicId,
       members: new Map(),
       owners: new Map(),
-      handedIn: new Set(),
       wakes: new Set(),
       generation: ++this.#generation,
-      freeMs: Number.POSITIVE_INFINITY,
     };
     this.#groups.set(group.key, group);
     return group;
@@ -311,7 +271,6 @@ export class Coordinator {
     for (const partition of partitions) {
       since.delete(partition);
       group.owners.delete(partition);
-      group.handedIn.add(partition);
     }
     wakeAll(group);
   }

@@ -4,7 +4,6 @@
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../../topics/mod.ts";
 import { settled, TOO_MANY } from "../settled.ts";
@@ -222,7 +221,6 @@ export class GroupChanges {
     const replica = this.#replica;
     const gate = replica.gate.refusal;
     if (gate !== undefined) return refused(gate);
-    if (replica.state.featureLevel < FEATURE.groupReset) return refused(upgradePending("reset"));
     const topic = replica.state.byId(request.topic.id);
     if (topic === undefined || topic.isBeingDeleted)
       return refused(noSuchTopic(request.topic.name));
@@ -277,8 +275,6 @@ export class GroupChanges {
     const replica = this.#replica;
     const gate = replica.gate.refusal;
     if (gate !== undefined) return refused(gate);
-    if (replica.state.featureLevel < FEATURE.groupDeletion)
-      return refused(upgradePending("delete"));
     if (replica.callbacks.size >= this.#waitingMax) return refused(TOO_MANY);
     const topic = replica.state.byName(request.topic);
     const group = encodeText(request.group);
@@ -315,12 +311,6 @@ const partitionsOf = ({ partitions }: Topic): readonly number[] =>
   Array.from({ length: partitions }, (_, partition) => partition);
 
 const numberOf = (offset: number): number | undefined => (offset < 0 ? undefined : offset);
-
-const upgradePending = (change: "delete" | "reset"): Refusal =>
-  refuse(
-    "upgrade_pending",
-    `Cannot ${change} groups yet: some nodes of the cluster run an older version that does not support it`,
-  );
 
 /** Returns a refusal if an offset commit names a partition or an offset that cannot exist. */
 function invalidOf(topic: Topic, { offsets }: CommitRequest): Refusal | undefined {

@@ -1,10 +1,8 @@
 // Tracks the committed offsets of consumer groups, including the leader's unapplied log entries, and logs changes to them.
 
-import { assert } from "../../../base/lib/assert.ts";
 import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
 import { COMMAND_HEADER_BYTES, POSITIONED_FIXED_BYTES } from "../../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import {
   type GroupNote,
   hourOf,
@@ -141,11 +139,7 @@ export class GroupCommits {
   /** The offset that a commit must exceed to count. Any commit replaces a position past the end: readers would skip records otherwise. */
   floor(topicId: number, partition: number, group: Uint8Array): number {
     const stored = this.#stored(topicId, partition, group);
-    return stored > this.#lastOffset(topicId, partition) && this.#mayPosition ? NONE : stored;
-  }
-
-  get #mayPosition(): boolean {
-    return this.#state.featureLevel >= FEATURE.kafka;
+    return stored > this.#lastOffset(topicId, partition) ? NONE : stored;
   }
 
   #lastOffset(topicId: number, partition: number): number {
@@ -193,7 +187,6 @@ export class GroupCommits {
     offset: number,
     note: GroupNote,
   ): void {
-    assert(this.#mayPosition, "A group must be positioned only at the feature level of Kafka");
     const { writes } = this.#replica;
     const growth = this.#growthOf(topicId, partition, group, note);
     this.#pendingNotes.set(
@@ -264,7 +257,7 @@ export class GroupCommits {
     const note = this.#state.groups.notes.get(topicId, partition, group);
     // A plain commit would clear the note, and cannot name the place before the first record.
     const isPlain = offset !== NONE && note === NO_NOTE;
-    if (!isPlain && !(this.#mayPosition && this.has(topicId, partition, group))) return;
+    if (!isPlain && !this.has(topicId, partition, group)) return;
     replica.writes.together(GroupCommits.bytesOf(group) + note.metadata.length, () => {
       if (isPlain) this.add(topicId, partition, group, offset);
       else this.position(topicId, partition, group, offset, note);

@@ -18,14 +18,13 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { GROUP_KIND, type GroupAddress } from "../../../base/model/group-rows.ts";
-import { KEYED_NO_TOPIC } from "../../../base/model/keyed-commands.ts";
 import { partsOfName, type Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { wrongMode } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { assignedPartitions } from "./consumer-protocol.ts";
-import type { Coordinator, Joining, MemberAssignment, Seat, Unstored } from "./coordinator.ts";
+import type { Coordinator, Joining, MemberAssignment, Seat } from "./coordinator.ts";
 import { assignmentOf } from "./coordinator.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { GroupRounds } from "./group-rounds.ts";
@@ -106,9 +105,6 @@ export class GroupMembers {
   /** The last members that have left for good, the oldest first, each with the scope of its topic. */
   readonly #gone = new Map<string, Scope>();
   readonly #bans: SharedLimit;
-  #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
-  /** Whether this leader has begun below the feature level of stored groups, and has not stored them since. */
-  #isBehind = false;
 
   constructor(
     { replica, commits, rounds, coordinator, kafka, store, shares }: Dependencies,
@@ -135,7 +131,6 @@ export class GroupMembers {
       total: () => this.#gone.size,
       parts: () => this.#gone.values().map((scope) => [scope, 1]),
     });
-    this.#noteUnstored();
     replica.leadership.onBegin(() => this.#begin());
     replica.leadership.onEnd(() => this.#drop());
   }
@@ -236,11 +231,10 @@ export class GroupMembers {
   }
 
   /**
-   * Resolves when the last `assignment` of a group is certain; undefined if it need not be, because no later leader accepts its page.
+   * Resolves when the last `assignment` of a group is certain.
    * A page could otherwise follow a commit that is lost, or come from a deposed leader and repeat committed records.
    */
-  confirm(place: GroupAddress): Promise<Result<undefined, Refusal>> | undefined {
-    if (!this.#store.isOn) return undefined;
+  confirm(place: GroupAddress): Promise<Result<undefined, Refusal>> {
     const { log, reads } = this.#replica;
     // A full disk stalls all pending entries. If none of them commits offsets of this group,
     // confirming the leadership is enough.
@@ -248,7 +242,7 @@ export class GroupMembers {
       return new Promise((resolve) => reads.confirmLead(resolve));
     const term = this.#replica.leadership.term();
     const confirmed = async () => {
-      const [stored] = await term.after(Promise.all([this.#stored(place), term.settled()]));
+      const [stored] = await term.after(Promise.all([this.#store.stored(place), term.settled()]));
       return stored;
     };
     return term.outcomeOf(confirmed());
@@ -258,11 +252,6 @@ export class GroupMembers {
     const name = encodeText(group);
     const partitions = this.#replica.state.byId(topicId)?.nextOffset.keys() ?? [];
     return [...partitions].some((partition) => this.#commits.isUnderWay(topicId, partition, name));
-  }
-
-  #stored(place: GroupAddress): Promise<Result<undefined, Refusal>> {
-    this.catchUp();
-    return this.#store.stored(place);
   }
 
   answered(seat: Seat): void {
@@ -291,9 +280,9 @@ export class GroupMembers {
       this.#gone.delete(key);
     const topicId = this.#replica.state.byName(topic)?.id ?? 0;
     const hasLeft = this.#coordinator.leave(topicId, group, member);
-    return this.#stored({ topicId, group }).then((stored) =>
-      stored.ok ? succeed(hasLeft) : stored,
-    );
+    return this.#store
+      .stored({ topicId, group })
+      .then((stored) => (stored.ok ? succeed(hasLeft) : stored));
   }
 
   /** A group was deleted from a topic. If that was its last topic, Kafka's clients must not see it either. */
@@ -392,34 +381,17 @@ export class GroupMembers {
     if (this.#replica.isLeading) {
       this.#coordinator.tick(this.#nowMs);
       this.#kafka.tick(this.#nowMs);
-      this.catchUp();
-    } else this.#noteUnstored();
+    }
     this.#store.tick();
-  }
-
-  #noteUnstored(): void {
-    if (this.#store.isOn) return;
-    this.#unstored = { atMs: this.#nowMs, lastTopicId: this.#replica.state.topicIdMax };
   }
 
   /** This node has become the leader: takes over the stored groups. */
   #begin(): void {
-    this.#noteUnstored();
-    this.#isBehind = !this.#store.isOn;
-    this.#coordinator.begin(this.#replica.raft.term, this.#unstored);
+    this.#coordinator.begin(this.#replica.raft.term);
     for (const loaded of this.#store.load()) {
       if (loaded.kind === GROUP_KIND.http) this.#coordinator.restore(loaded, this.#nowMs);
       else this.#kafka.restore(loaded, this.#nowMs);
     }
-  }
-
-  /** Has all groups stored, if the feature level has just risen. */
-  catchUp(): void {
-    if (!this.#isBehind || !this.#store.isOn) return;
-    this.#isBehind = false;
-    for (const place of this.#coordinator.groups()) this.#store.changed(place);
-    for (const group of this.#kafka.names())
-      this.#store.changed({ topicId: KEYED_NO_TOPIC, group });
   }
 
   /** This node is no longer the leader: forgets all members. */

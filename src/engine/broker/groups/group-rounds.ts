@@ -4,7 +4,6 @@
 // get their own metrics.
 
 import { decodeText } from "../../../base/lib/bytes.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../../../base/model/group-commands.ts";
 import { REDRIVE_GROUP } from "../../../base/model/queue.ts";
 import { hasName } from "../../../base/model/scopes.ts";
@@ -113,10 +112,7 @@ export class GroupRounds {
     const { state } = this.#replica;
     const hour = this.#hour;
     const mayEnd =
-      this.#idleHoursMax > 0 &&
-      state.featureLevel >= FEATURE.groupDeletion &&
-      this.#replica.isLeading &&
-      this.#replica.gate.refusal === undefined;
+      this.#idleHoursMax > 0 && this.#replica.isLeading && this.#replica.gate.refusal === undefined;
     const idle: { readonly name: Uint8Array; readonly partitions: number[] }[] = [];
     let examined = 0;
     let name: Uint8Array | undefined;

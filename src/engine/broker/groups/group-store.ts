@@ -17,7 +17,6 @@ import { crc32 } from "../../../base/lib/checksum.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { COMMAND_HEADER_BYTES } from "../../../base/model/command-codec.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import {
   decodeHead,
   encodeHead,
@@ -111,11 +110,6 @@ export class GroupStore {
     return log.writeBytesMax - ROW_RESERVED_BYTES;
   }
 
-  /** Whether the feature level allows storing groups. */
-  get isOn(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.storedGroups;
-  }
-
   /** Reads the groups that earlier leaders have left. Rows that no coordinator takes over are removed at the next tick. */
   load(): readonly LoadedGroup[] {
     const { state } = this.#replica;
@@ -138,7 +132,7 @@ export class GroupStore {
 
   /** Notes that the image of a group may have changed. */
   changed(place: GroupAddress): void {
-    if (this.isOn) this.#changed.set(keyOf(place), place);
+    this.#changed.set(keyOf(place), place);
   }
 
   /**

@@ -17,7 +17,6 @@
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import { type GroupNote, METADATA_BYTES_MAX } from "../../../base/model/group-commands.ts";
 import { KEYED_NO_TOPIC } from "../../../base/model/keyed-commands.ts";
 import {
@@ -176,16 +175,10 @@ export class KafkaGroups {
     return listedNames(this.#deps.kafka, user);
   }
 
-  /** Whether the feature level allows a name. A leader of version 0.3.0 could not delete a group that it cannot name. */
-  isName(group: string): boolean {
-    const isWide = this.#deps.replica.state.featureLevel >= FEATURE.wideGroupNames;
-    return isKafkaGroupName(group) && (isWide || SHORT_NAME.test(group));
-  }
-
   /** Why this node takes no request for a group. As in Kafka, an empty name is only for plain commits and for deletion. */
   #gate(id: string, mayBeEmpty = false): GroupError | undefined {
     const group = plainOf(id);
-    if (!this.isName(group) || (group === "" && !mayBeEmpty)) return "invalidGroupId";
+    if (!isKafkaGroupName(group) || (group === "" && !mayBeEmpty)) return "invalidGroupId";
     return this.#deps.replica.isLeading ? undefined : "notCoordinator";
   }
 
@@ -237,7 +230,7 @@ export class KafkaGroups {
 
   /** Answers a heartbeat of the consumer protocol. A member's pattern matches only topics that its client covers. */
   beat(asked: Beat, own: GroupUser): Outcome<Beaten> {
-    const { kafka, members, replica, store } = this.#deps;
+    const { kafka, members, replica } = this.#deps;
     const { names = [], pattern = "" } = asked;
     const isJoining = asked.epoch === EPOCH.join || names.length > 0;
     const isValid = pattern === "" || isPattern(pattern, this.#tuning.patternSizeMax);
@@ -246,7 +239,7 @@ export class KafkaGroups {
     const found = this.find(asked.group, own, { member: asked, topics, isJoining });
     const { id: group, topics: scope } = found;
     const beat = { ...asked, group };
-    const gate = this.#gate(group) ?? (store.isOn ? undefined : "unsupportedVersion");
+    const gate = this.#gate(group);
     if (gate !== undefined) return refused(gate);
     if (!names.every((name) => hasName(scope, name))) return refused("topicAuthorizationFailed");
     if (beat.epoch === EPOCH.join && !found.isCovered) return refused("groupAuthorizationFailed");
@@ -304,8 +297,7 @@ export class KafkaGroups {
 
   /** Resolves once the members of some groups are committed as they are now. */
   stored(...groups: readonly string[]): Outcome<undefined> {
-    const { members, store } = this.#deps;
-    members.catchUp();
+    const { store } = this.#deps;
     const storing = groups.map((group) => store.stored({ topicId: KEYED_NO_TOPIC, group }));
     return Promise.all(storing).then((all) =>
       all.every(({ ok }) => ok) ? succeed(undefined) : fail("notCoordinator"),
@@ -409,11 +401,10 @@ export class KafkaGroups {
 
   /** Stores positions, all in one log entry. Resolves with the error of each, once that entry is applied. */
   commit(caller: Caller, positions: readonly Position[]): Outcome<Errors> {
-    const { commits, replica, store } = this.#deps;
+    const { commits, replica } = this.#deps;
     const group = plainOf(caller.group);
     const error = this.fence(caller, positions);
-    // Unless groups are stored, a change of leader forgets them. Their members must join again, not give up.
-    if (error === "unknownMemberId" && store.isOn && !this.#exists(caller.group))
+    if (error === "unknownMemberId" && !this.#exists(caller.group))
       return refused("groupIdNotFound");
     if (error !== undefined) return refused(error);
     const plan = this.plan(group, positions);

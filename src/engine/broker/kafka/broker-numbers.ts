@@ -8,7 +8,6 @@ import {
   type KafkaAddresses,
   UNNAMED_LISTENER,
 } from "../../../base/model/cluster.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
@@ -39,14 +38,6 @@ export interface KafkaBrokers {
 export interface KafkaNumbers {
   readonly brokers: readonly Pick<KafkaBroker, "id" | "nodeId">[];
   readonly leaderId: number;
-}
-
-/** The names of listeners whose clients this node cannot serve. */
-export interface ListenerGaps {
-  /** Other members have them, and this node does not. */
-  readonly missing: readonly string[];
-  /** This node has them, but the feature level is too low. */
-  readonly pending: readonly string[];
 }
 
 /** A row of the table `brokerAdvertised`. A restored backup has another cluster id: its addresses are those of the original. */
@@ -91,15 +82,6 @@ export class BrokerNumbers {
     this.tick();
   }
 
-  /** Whether the addresses of named listeners are known: from the log, or because no other node has any. */
-  get servesNamed(): boolean {
-    return this.#storesNamed || this.#replica.membership.members.length === 1;
-  }
-
-  get #storesNamed(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.namedListeners;
-  }
-
   list(listener: string): KafkaBrokers {
     const brokers = this.#members().flatMap(({ id, nodeId, host, port, listeners }) => {
       const address =
@@ -123,28 +105,22 @@ export class BrokerNumbers {
     return { brokers, leaderId: leader?.id ?? -1 };
   }
 
-  gaps(): ListenerGaps {
+  /** The listeners that other members have, and this node lacks. */
+  missing(): readonly string[] {
     const own = this.#ownOrNone();
-    if (own === undefined || !this.#replica.isReady) return { missing: [], pending: [] };
+    if (own === undefined || !this.#replica.isReady) return [];
     const names = namesOf(own);
     const others = this.#members().filter(({ nodeId }) => nodeId !== this.#replica.self.nodeId);
     const theirs = new Set(others.flatMap(namesOf));
     // A node without any listener may lack the unnamed one on purpose.
     if (names.length > 0 && own.host === "" && others.some(({ host }) => host !== ""))
       theirs.add(UNNAMED_LISTENER);
-    return {
-      missing: [...theirs].filter((name) => !names.includes(name)),
-      pending: this.servesNamed ? [] : names,
-    };
+    return [...theirs].filter((name) => !names.includes(name));
   }
 
   /** The rows of the members that are valid in this cluster. */
   #members(): readonly Advertised[] {
-    const rows = this.#advertised().filter(
-      (row) => this.#isMember(row.nodeId) && this.#isValid(row),
-    );
-    if (this.#storesNamed || !this.servesNamed) return rows;
-    return rows.map((row) => ({ ...row, listeners: this.#own?.listeners }));
+    return this.#advertised().filter((row) => this.#isMember(row.nodeId) && this.#isValid(row));
   }
 
   #stateOf(nodeId: string): KafkaBroker["state"] {
@@ -158,16 +134,14 @@ export class BrokerNumbers {
 
   /** Takes the addresses that a node has told this one. Only the leader acts on them. */
   told(nodeId: string, addresses: KafkaAddresses): void {
-    const { isLeading, state } = this.#replica;
-    if (!isLeading || state.featureLevel < FEATURE.kafka || !this.#isMember(nodeId)) return;
+    if (!this.#replica.isLeading || !this.#isMember(nodeId)) return;
     this.#asked.set(nodeId, addresses);
     this.#propose();
   }
 
   tick(): void {
-    const { clock, consensus, isReady, raft, self, state } = this.#replica;
-    // Once the log has this level, the leader knows the message.
-    if (!isReady || state.featureLevel < FEATURE.kafka) return;
+    const { clock, consensus, isReady, raft, self } = this.#replica;
+    if (!isReady) return;
     if (this.#asked.size > 0) this.#propose();
     const { appliedIndex: index, membership } = this.#replica;
     if (this.#stored?.index === index && this.#stored.membership === membership) return;
@@ -193,16 +167,9 @@ export class BrokerNumbers {
     return this.#own ?? (isSilent ? WITHDRAWN : undefined);
   }
 
-  /** As much of a node's addresses as the feature level lets the log have. */
-  #storable({ host, port, listeners = [] }: KafkaAddresses): KafkaAddresses {
-    return { host, port, ...(this.#storesNamed && listeners.length > 0 && { listeners }) };
-  }
-
   #isStored(nodeId: string, addresses: KafkaAddresses): boolean {
     const row = this.#rowOf(nodeId);
-    if (row !== undefined && this.#isValid(row)) return isSame(this.#storable(addresses), row);
-    // A node with only named listeners needs a number, also at a level at which its row has no address.
-    return isSame(this.servesNamed ? addresses : this.#storable(addresses), WITHDRAWN);
+    return isSame(addresses, row !== undefined && this.#isValid(row) ? row : WITHDRAWN);
   }
 
   /** This node is no longer the leader. */
@@ -222,7 +189,8 @@ export class BrokerNumbers {
       if (this.#isStored(nodeId, addresses) || !this.#isMember(nodeId)) continue;
       const known = this.#rowOf(nodeId);
       if (known === undefined) id += 1;
-      const row = { nodeId, ...this.#storable(addresses), clusterId: self.clusterId };
+      const { host, port, listeners } = addresses;
+      const row = { nodeId, host, port, listeners, clusterId: self.clusterId };
       const value = encodeText(JSON.stringify(row));
       commands.push({ kind: "keyedSet", ...placeOf(known?.id ?? id), value });
     }

@@ -1,7 +1,6 @@
 // Decides by topics what scopes cannot decide about a transactional id: who takes it over when rights change, and which of two
 // producers with one name may write a topic. Under each name, a topic belongs to the id that has written it last. ADR 24 has the rule.
 
-import { FEATURE } from "../../../base/model/features.ts";
 import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
 import { hasName, NO_TOPICS, overlap, ownScope, storedScope } from "../../../base/model/scopes.ts";
 import type { Shares } from "../../../base/model/shares.ts";
@@ -32,10 +31,6 @@ export class IdClaims {
     this.#deps = deps;
   }
 
-  get isOn(): boolean {
-    return this.#deps.replica.state.featureLevel >= FEATURE.idClaims;
-  }
-
   /** The topics that an id's open transaction has written. */
   #opened(key: string): Iterable<number> {
     return this.#deps.logged.running.get(key)?.topicIds ?? [];
@@ -50,7 +45,7 @@ export class IdClaims {
 
   /** Whether a client may write all topics of an id's open transaction, and so may abort it. */
   mayAbort(user: IdUser, key: string): boolean {
-    return !this.isOn || this.#verdicts(user, this.#opened(key)).every(Boolean);
+    return this.#verdicts(user, this.#opened(key)).every(Boolean);
   }
 
   /**
@@ -59,7 +54,7 @@ export class IdClaims {
    */
   isGuarded({ maker }: IdUser, { claim, scope, epoch }: IdState): boolean {
     const isLongLived = claim ? !claim.isShortLived : userIn(scope) !== undefined;
-    return this.isOn && maker !== undefined && isLongLived && epoch < EPOCH_MAX;
+    return maker !== undefined && isLongLived && epoch < EPOCH_MAX;
   }
 
   /** A guarded id of a name, of at most some rank, which may write one of a client's topics. The client's write would fence it. */
@@ -81,7 +76,7 @@ export class IdClaims {
   inherits(user: IdUser, key: string, id: IdState): boolean {
     const { shares } = this.#deps;
     const owner = ownerOfId(shares, id);
-    if (!this.isOn || this.isGuarded(user, id)) return false;
+    if (this.isGuarded(user, id)) return false;
     const hasNoScope = user.user !== undefined && user.scope === ownScope(user.user);
     if (!hasNoScope && !overlap(user.scope, owner)) return false;
     const opened = this.#verdicts(user, this.#opened(key));
@@ -94,7 +89,7 @@ export class IdClaims {
     const { shares } = this.#deps;
     if (this.isGuarded(user, id)) return false;
     if (mayUseId(shares, user, id)) return true;
-    if (!this.isOn || !this.mayAbort(user, key)) return false;
+    if (!this.mayAbort(user, key)) return false;
     const verdicts = this.#verdicts(user, [...this.#opened(key), ...(id.claim?.topics ?? [])]);
     if (verdicts.length > 0) return verdicts.includes(true);
     const reach = id.claim ? shares.restored(id.claim.reach) : ownerOfId(shares, id);
@@ -102,23 +97,22 @@ export class IdClaims {
     return ![reach, produced].includes(NO_TOPICS) && overlap(reach, produced);
   }
 
-  /** The claim of an id once a client uses it; undefined below the feature level. */
-  heldBy(user: IdUser, id: IdState | undefined): Claim | undefined {
-    if (!this.isOn) return undefined;
+  /** The claim of an id once a client uses it. */
+  heldBy(user: IdUser, id: IdState | undefined): Claim {
     const reach = storedScope(user.produced ?? user.scope);
     return { ...(id?.claim ?? NO_CLAIM), isShortLived: user.maker !== undefined, reach };
   }
 
   /** The claim of an id with a new producer, which is newer than all others of its name. */
-  renewedBy(user: IdUser, name: string, id: IdState | undefined): Claim | undefined {
+  renewedBy(user: IdUser, name: string, id: IdState | undefined): Claim {
     const held = this.heldBy(user, id);
     const ranks = this.#deps.ids.named(name).map(({ claim }) => claim?.rank ?? 0);
-    return held && { ...held, rank: Math.max(0, ...ranks) + 1 };
+    return { ...held, rank: Math.max(0, ...ranks) + 1 };
   }
 
   /** Whether an id may write a topic without meeting another. */
   has({ claim }: IdState, topicId: number): boolean {
-    return !this.isOn || claim?.topics.includes(topicId) === true;
+    return claim?.topics.includes(topicId) === true;
   }
 
   /** Decides on a producer's write to a topic that its id does not have. */

@@ -1,6 +1,5 @@
 // Decides which transactional id a client means by a name, and whether it may use it. ADR 24 has the rule.
 
-import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
 import {
   covers,
   fullName,
@@ -55,27 +54,6 @@ const isOfMaker = ({ maker }: IdUser, { scope, claim }: Owned): boolean =>
 export const mayUseId = (shares: Shares, user: IdUser, id: Owned): boolean =>
   (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(user, id);
 
-/**
- * Whether an id shares topics with a token, and neither can fence the other. A wider id is no rival: an operator may only have
- * fenced it, and if it has a producer, its first transaction fences the token's own id.
- */
-function isRival(shares: Shares, user: IdUser, id: Owned): boolean {
-  const owner = ownerOfId(shares, id);
-  return overlap(user.scope, owner) && !mayUseId(shares, user, id) && !covers(owner, user.scope);
-}
-
-/** Without claims: whether a write of a token would widen an id to a scope in which another id of its name is a rival. */
-export const widensIntoRival = (
-  shares: Shares,
-  ids: Ids,
-  key: string,
-  user: IdUser,
-  id: Owned,
-): boolean =>
-  !hasTaken(user, id) &&
-  !hasScopeOf(user, id) &&
-  ids.named(partsOfName(key).name).some((other) => isRival(shares, user, other));
-
 interface Ids {
   get(key: string): IdState | undefined;
   named(name: string): KeyedId[];
@@ -83,7 +61,6 @@ interface Ids {
 
 /** See `IdClaims`. */
 interface Claims {
-  readonly isOn: boolean;
   inherits(user: IdUser, key: string, id: IdState): boolean;
 }
 
@@ -110,20 +87,14 @@ export function keyOfId(
     met.find((id) => hasScopeOf(user, id)) ??
     met.find((id) => user.user !== undefined && hasTaken(user, id));
   const inherited = exact ? undefined : all.find((id) => claims.inherits(user, id.key, id));
-  // Without claims, a token must not run beside a producer that it cannot fence.
-  const mayMeet = claims.isOn;
   const isInTheWay = (id: IdState): boolean =>
-    !mayUseId(shares, user, id) &&
-    (mayMeet ? id.phase === "open" : hasWritten(id)) &&
-    (exact === undefined ||
-      (!mayMeet && exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
+    exact === undefined && id.phase === "open" && !mayUseId(shares, user, id);
   const meant =
-    (mayMeet ? all : met).find(isHeld) ??
+    all.find(isHeld) ??
     inherited ??
     met.find(isInTheWay) ??
     exact ??
     met.find((id) => hasTaken(user, id)) ??
-    met.find((id) => !mayMeet && isRival(shares, user, id)) ??
     met.find((id) => mayUseId(shares, user, id));
   if (meant !== undefined) return meant.key;
   const { name: plain, stored } = partsOfName(name);
@@ -144,6 +115,3 @@ function freeKeyOf(ids: Ids, name: string, scope: Scope): string {
     key = fullName(name, text);
   return key;
 }
-
-const hasWritten = ({ phase, committed }: IdState): boolean =>
-  phase !== "none" || committed.producerId >= 0;

@@ -1,7 +1,6 @@
 // The coordinator of Kafka's transactions: decides on the leader which producer holds an id, and
 // whether its request may open, fill or end a transaction. A quorum confirms every answer, because
-// clients give up after most errors. A transaction ends in the way in which it began: in the log,
-// or in the leader's memory if the feature level was too low.
+// clients give up after most errors.
 //
 // Each transactional id has a producer id, an epoch and a phase in the log. The requests are:
 //
@@ -13,13 +12,12 @@
 //    the next transaction, so the epoch is raised, or for older clients the connection is checked.
 //
 // An abort that the producer has not asked for, as after a timeout, raises the epoch in the same
-// entry, so the producer cannot commit the rest. `LoggedTransactions` and `StagedTransactions`
-// write the changes. DESIGN.md in this folder has the design.
+// entry, so the producer cannot commit the rest. `LoggedTransactions` writes the changes.
+// DESIGN.md in this folder has the design.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import type { EncodedBatch } from "../../../base/model/produce.ts";
 import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
 import { ALL_TOPICS, partsOfName, storedScope } from "../../../base/model/scopes.ts";
@@ -33,21 +31,19 @@ import {
   scopeTextOf,
 } from "../../../base/model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { nameOfPlace } from "../../topics/mod.ts";
+import { isKafkaGroupName, nameOfPlace } from "../../topics/mod.ts";
 import type { Caller, GroupError } from "../groups/classic-protocol.ts";
 import type { GroupCommits } from "../groups/group-commits.ts";
 import type { KafkaGroups, NamedPartition, Position } from "../groups/kafka-groups.ts";
-import type { Producer } from "../produce.ts";
+import { isLost } from "../legacy.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { IdClaims } from "./id-claims.ts";
-import { hasTaken, type IdUser, keyOfId, mayUseId, widensIntoRival } from "./id-owners.ts";
+import { hasTaken, type IdUser, keyOfId, mayUseId } from "./id-owners.ts";
 import { isUnused, LOST_ID, runAfter } from "./id-runs.ts";
 import { LoggedTransactions, type Running } from "./logged-transactions.ts";
 import { batchRefusal } from "./produce-encoded.ts";
 import { RangeSweeper } from "./range-sweeper.ts";
 import type { Sequences } from "./sequences.ts";
-import type { StagedBatch } from "./staged.ts";
-import { StagedTransactions } from "./staged-transactions.ts";
 import type { Decision, Endings, Transactor } from "./transaction-protocol.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
@@ -68,19 +64,15 @@ export type KafkaTransactionApi = Pick<
   | "unstable"
 >;
 
-/** The end of a transaction: the run with which its producer goes on, and the batches that waited in memory and are stored now. */
-export type Ended = ProducerEpoch & { readonly stored: readonly StagedBatch[] };
-
 type Outcome<T = undefined> = Promise<Decision<T>>;
 
 type TooOldListener = (isConcerned: (user: IdUser) => boolean) => void;
 
 interface Dependencies {
   readonly replica: Replica;
-  readonly producer: Producer;
   readonly sequences: Sequences;
   readonly commits: GroupCommits;
-  readonly groups: Pick<KafkaGroups, "fence" | "isName" | "plan">;
+  readonly groups: Pick<KafkaGroups, "fence" | "plan">;
   readonly shares: Shares;
 }
 
@@ -93,7 +85,6 @@ export class KafkaTransactions {
   readonly #tuning: BrokerTuning;
   readonly #ids: TransactionalIds;
   readonly #claims: IdClaims;
-  readonly #staged: StagedTransactions;
   readonly #sweeper: RangeSweeper;
   #onTooOld: TooOldListener | undefined;
   /** The transactions that this node took over when it last became the leader, and the connections that can mean no earlier one. */
@@ -108,8 +99,6 @@ export class KafkaTransactions {
     timed_out: 0,
     aborted_by_operator: 0,
     restored: 0,
-    refused: 0,
-    leader_changed: 0,
   };
 
   constructor(deps: Dependencies, tuning: BrokerTuning) {
@@ -119,7 +108,6 @@ export class KafkaTransactions {
     this.#ids = ids;
     this.logged = new LoggedTransactions({ ...deps, ids }, tuning);
     this.#claims = new IdClaims({ ...deps, ids, logged: this.logged });
-    this.#staged = new StagedTransactions({ ...deps, ids, ended: this.#ended }, tuning);
     this.#sweeper = new RangeSweeper(deps.replica, tuning);
     deps.replica.leadership.onBegin(() => {
       this.#inherited.clear();
@@ -148,33 +136,18 @@ export class KafkaTransactions {
     return {
       ids: ids.size,
       evictedIds: this.#ids.evicted,
-      open: this.#staged.size + transactions.openCount,
+      open: transactions.openCount,
       ranges: transactions.rangeCount,
       rangesMax: this.#tuning.transactionRangesMax,
-      bytes: this.#staged.memoryBytes + this.logged.memoryBytes + tableBytes,
+      bytes: this.logged.memoryBytes + tableBytes,
       ended: this.#ended as Readonly<Endings>,
     };
   }
 
-  get #isLogging(): boolean {
-    return this.#deps.replica.state.featureLevel >= FEATURE.loggedTransactions;
-  }
-
-  get #isScoped(): boolean {
-    return this.#deps.replica.state.featureLevel >= FEATURE.scopedIds;
-  }
-
   /** The stored id that a client means by a name. The other methods take that. Use it in the same turn. */
   keyOf(name: string, user: IdUser, producerId = -1): string {
-    if (!this.#isScoped) return name;
     const deps = { shares: this.#deps.shares, ids: this.#ids, claims: this.#claims };
     return keyOfId(deps, name, user, producerId);
-  }
-
-  #scopeOf(user: IdUser): string {
-    if (!this.#isScoped) return user.scopeName;
-    const hasUser = this.#deps.replica.state.featureLevel >= FEATURE.userIds;
-    return scopeTextOf(user.scope, hasUser ? user.user : undefined);
   }
 
   /**
@@ -212,8 +185,8 @@ export class KafkaTransactions {
           ? this.#claims.renewedBy(sender, name, old)
           : (old?.claim ?? this.#claims.heldBy(sender, old));
       const isOfOther = old === undefined && sender.scope === ALL_TOPICS;
-      const named = this.#isScoped && isOfOther && scopeTextOf(stored);
-      const scope = isOwn ? named || this.#scopeOf(sender) : old.scope;
+      const named = isOfOther && scopeTextOf(stored);
+      const scope = isOwn ? named || scopeOf(sender) : old.scope;
       const run = old === undefined ? { producerId: freshId, epoch: 0 } : runAfter(old, freshId);
       const replaced = isHolder ? sender : NOBODY;
       const committed = old === undefined || old.phase === "open" ? NOBODY : old.committed;
@@ -235,7 +208,6 @@ export class KafkaTransactions {
 
   /** Fences the producers of the other ids that have a name, and a scope that the sender covers. */
   #fenceNamesakes(sender: Transactor, name: string): void {
-    if (!this.#isScoped) return;
     for (const other of this.#ids.named(name)) {
       if (other.key === sender.id || !mayUseId(this.#deps.shares, sender, other)) continue;
       if (this.#claims.isGuarded(sender, other)) continue;
@@ -273,8 +245,7 @@ export class KafkaTransactions {
       const hasMoved = state.phase === "open" && connectedMs > running.connectedMs;
       running.connectedMs = connectedMs;
       if (hasMoved && !now.hasMoved) this.#ids.write(id, { ...now, hasMoved });
-      const isRelayed = this.#deps.replica.state.featureLevel >= FEATURE.coordinatorRelay;
-      return isRelayed && !hasMoved && !now.hasMoved ? succeed(running.head.number) : opened;
+      return !hasMoved && !now.hasMoved ? succeed(running.head.number) : opened;
     });
   }
 
@@ -289,52 +260,32 @@ export class KafkaTransactions {
     const { id } = sender;
     const isFirst = old.phase === "open" ? old.isFirst : isUnused(old);
     const hasMoved = old.phase === "open" ? old.hasMoved : undefined;
-    const isNewOwner = this.#scopeOf(sender) !== old.scope;
+    const isNewOwner = scopeOf(sender) !== old.scope;
     const claim = isNewOwner || old.phase !== "open" ? this.#claims.heldBy(sender, old) : old.claim;
-    const state = { ...old, isFirst, hasMoved, claim, scope: this.#scopeOf(sender) };
-    // With claims, ids meet only where they write the same topic.
-    if (!this.#claims.isOn && (isNewOwner || old.phase === "none")) {
-      if (this.#isScoped && widensIntoRival(this.#deps.shares, this.#ids, id, sender, old))
-        return fail("transactionalIdAuthorizationFailed");
-      this.#fenceNamesakes(sender, partsOfName(id).name);
-    }
-    if (isNewOwner && state.transaction > 0) this.#ids.write(id, state);
-    if (state.phase === "open")
-      return state.transaction > 0 || this.#staged.has(id) ? DONE : fail("unknownProducerId");
-    if (this.#isLogging) return this.logged.open(id, state) ? DONE : fail("coordinatorLoading");
-    this.#staged.open(id, state);
+    const state = { ...old, isFirst, hasMoved, claim, scope: scopeOf(sender) };
+    if (isLost(state)) return fail("unknownProducerId");
+    if (state.phase !== "open")
+      return this.logged.open(id, state) ? DONE : fail("coordinatorLoading");
+    if (isNewOwner) this.#ids.write(id, state);
     return DONE;
   }
 
   /** Checks that the sender's transaction is open for a write. */
   #writable(sender: Transactor, state: IdState): Decision {
-    if (state.phase === "open") return state.transaction > 0 ? this.#opened(sender, state) : DONE;
-    const opensItself = sender.isVersionTwo && this.#isLogging;
-    return opensItself ? this.#opened(sender, state) : fail("invalidTransactionState");
+    const mayWrite = state.phase === "open" || sender.isVersionTwo;
+    return mayWrite ? this.#opened(sender, state) : fail("invalidTransactionState");
   }
 
-  /**
-   * Decides on a transactional batch. Returns undefined if the caller must submit it now, like any batch: `batch.transaction` is
-   * set then. Otherwise it is refused, or waits in this leader's memory.
-   */
-  admit(
-    sender: Transactor,
-    batch: EncodedBatch,
-    valueBytes: number,
-  ): Refusal | Outcome | undefined {
+  /** Decides on a transactional batch. Returns undefined if the caller must submit it now: `batch.transaction` is set then. */
+  admit(sender: Transactor, batch: EncodedBatch): Refusal | Outcome | undefined {
     const { replica, sequences } = this.#deps;
     const refusal = batchRefusal(replica, batch);
     if (refusal !== undefined) return refusal;
     const held = this.#held(sender);
     if (!held.ok) return this.#decide(() => held);
     const state = held.value;
-    if (state.phase === "open" ? state.transaction === 0 : !this.#isLogging) {
-      const staged =
-        state.phase === "open"
-          ? this.#staged.addBatch(sender.id, batch, valueBytes)
-          : fail("invalidTransactionState" as const);
-      return "ok" in staged ? this.#decide(() => staged) : staged;
-    }
+    // Clients repeat a batch after most errors. The commit will be refused.
+    if (isLost(state)) return this.#decide(() => DONE);
     const verdict = sequences.check(batch);
     // A repeated batch gets its first answer. But librdkafka may give new records the sequence numbers of aborted ones.
     if (verdict === "repeat")
@@ -397,11 +348,11 @@ export class KafkaTransactions {
       const group = partsOfName(caller.group).name;
       if (state.phase === "open" && (sender.transaction ?? state.transaction) !== state.transaction)
         return fail("invalidTransactionState");
-      const writable = this.#writable(sender, state);
+      const writable = isLost(state) ? DONE : this.#writable(sender, state);
       if (!writable.ok) return writable;
-      if (group === "" || !groups.isName(group)) return fail("invalidGroupId");
+      if (group === "" || !isKafkaGroupName(group)) return fail("invalidGroupId");
       const running = this.logged.running.get(sender.id);
-      if (running === undefined && !this.#staged.has(sender.id)) return succeed([]);
+      if (running === undefined) return succeed([]);
       // Before version 3 the request names no member, and only the transactional id fences.
       const isMember = caller.generation >= 0 || caller.memberId !== "";
       const error = isMember ? groups.fence(caller, positions) : undefined;
@@ -418,16 +369,13 @@ export class KafkaTransactions {
           ? [{ ...position, topicId, group, metadata, nextOffset }]
           : [];
       });
-      const fits =
-        running === undefined
-          ? this.#staged.addPositions(sender.id, group, sound)
-          : this.logged.addPositions(running, sound);
+      const fits = this.logged.addPositions(running, sound);
       return fits ? succeed(errors) : fail("invalidCommitOffsetSize");
     });
   }
 
   /** Commits or aborts the open transaction. @param freshId An unused producer id. */
-  end(sender: Transactor, isCommit: boolean, freshId: number): Outcome<Ended> {
+  end(sender: Transactor, isCommit: boolean, freshId: number): Outcome<ProducerEpoch> {
     return this.#decide(() => {
       const held = this.#held(sender);
       if (held.ok) return this.#end(sender, held.value, isCommit, freshId);
@@ -443,12 +391,16 @@ export class KafkaTransactions {
     });
   }
 
-  #end(sender: Transactor, state: IdState, isCommit: boolean, freshId: number): Decision<Ended> {
+  #end(
+    sender: Transactor,
+    state: IdState,
+    isCommit: boolean,
+    freshId: number,
+  ): Decision<ProducerEpoch> {
     const { id } = sender;
     const running = this.logged.running.get(id);
     const isOpen = state.phase === "open";
-    const raisesEpoch =
-      sender.isVersionTwo && this.#isLogging && (running !== undefined || !isOpen);
+    const raisesEpoch = sender.isVersionTwo && (running !== undefined || !isOpen);
     // An abort without a transaction can have a late copy too.
     if (!isOpen && !raisesEpoch && !isCommit && state.phase !== "committed" && isUnused(state))
       this.#ids.write(id, { ...state, phase: "aborted", replaced: NOBODY });
@@ -470,10 +422,8 @@ export class KafkaTransactions {
     if (running !== undefined) {
       this.logged.end(running, isCommit, next);
       this.#ended[isCommit ? "committed" : "aborted"] += 1;
-    } else if (isCommit) {
-      const stored = this.#staged.commit(id, next);
-      return stored.ok ? ended(next, stored.value) : stored;
-    } else this.#staged.abort(id, next);
+    } else if (isCommit) return fail("unknownProducerId");
+    else this.#ids.write(id, next);
     return ended(next);
   }
 
@@ -506,7 +456,6 @@ export class KafkaTransactions {
   /** Writes the state of another run of an id, and aborts the open transaction in the same entry. */
   #replace(id: string, next: IdState, why: keyof Endings): void {
     const running = this.logged.running.get(id);
-    this.#staged.release(id, why);
     if (running === undefined) this.#ids.write(id, next);
     else {
       this.logged.end(running, false, next);
@@ -517,11 +466,10 @@ export class KafkaTransactions {
   /** Returns a function that tells whether a transaction may still move a group in a partition. Use it in the same turn. */
   unstable(group: string): (place: NamedPartition) => boolean {
     const { state } = this.#deps.replica;
-    const isStaged = this.#staged.unstable(group);
     const held = [...state.transactions.open()].flatMap(({ groups }) => groups.get(group) ?? []);
     return (place) => {
       const name = nameOfPlace({ ...place, topicId: state.byName(place.topic)?.id ?? 0 });
-      return isStaged(place) || held.some((positions) => positions.has(name));
+      return held.some((positions) => positions.has(name));
     };
   }
 
@@ -530,7 +478,6 @@ export class KafkaTransactions {
     const { running } = this.logged;
     if (this.#deps.replica.gate.refusal === undefined)
       for (const one of running.values()) this.#expire(one);
-    this.#staged.tick();
     this.#sweeper.tick();
     this.#ids.tick();
   }
@@ -571,7 +518,7 @@ export class KafkaTransactions {
   /** Decides a request now. Answers once all that the decision has seen or written is applied, and a quorum confirms the leader. */
   #decide<T>(decide: () => Decision<T>): Outcome<T> {
     const { replica } = this.#deps;
-    if (replica.gate.refusal !== undefined || replica.state.featureLevel < FEATURE.kafka)
+    if (replica.gate.refusal !== undefined)
       return Promise.resolve(fail(replica.isLeading ? "coordinatorLoading" : "notCoordinator"));
     const decision = decide();
     return new Promise((resolve) =>
@@ -583,10 +530,10 @@ export class KafkaTransactions {
   }
 }
 
-const ended = (
-  { producerId, epoch }: ProducerEpoch,
-  stored: readonly StagedBatch[] = [],
-): Decision<Ended> => succeed({ producerId, epoch, stored });
+const ended = ({ producerId, epoch }: ProducerEpoch): Decision<ProducerEpoch> =>
+  succeed({ producerId, epoch });
+
+const scopeOf = ({ scope, user }: IdUser): string => scopeTextOf(scope, user);
 
 const isNamed = (state: IdState, transaction: number): boolean =>
   state.transaction === transaction && !state.hasMoved;

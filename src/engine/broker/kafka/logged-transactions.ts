@@ -126,7 +126,7 @@ export class LoggedTransactions {
     const { transactions } = deps.replica.state;
     this.#memoryLimit = shares.limit({
       name: "transaction_bytes",
-      max: tuning.stagedBytesMax,
+      max: tuning.transactionBytesMax,
       total: () => this.memoryBytes,
       parts: () => this.#memory.parts(),
     });

@@ -5,7 +5,6 @@ import { openedBytes } from "../../../base/model/batches/open.ts";
 import { batchBytesAt } from "../../../base/model/batches/whole.ts";
 import { BATCH_FIELD_BYTES } from "../../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import {
   DUPLICATE,
   type EncodedBatch,
@@ -25,10 +24,6 @@ import { TimeMarks } from "./time-marks.ts";
 
 const NO_BODY = new Uint8Array(0);
 const NO_TOPIC = refuse("topic_not_found");
-const NOT_YET = refuse(
-  "upgrade_pending",
-  "Cannot store the batch yet: some nodes of the cluster run an older version that does not support it",
-);
 const INVALID = refuse(
   "invalid_parameter",
   "A batch has at least one record. A producer id is below 2^53, and its epoch and sequence number are not negative",
@@ -158,7 +153,6 @@ export class EncodedProducer {
 export function batchRefusal({ gate, state }: Replica, batch: EncodedBatch): Refusal | undefined {
   const closed = gate.retryRefusal;
   if (closed !== undefined) return closed;
-  if (state.featureLevel < FEATURE.kafka) return NOT_YET;
   const topic = state.byId(batch.topicId);
   if (topic === undefined || topic.isBeingDeleted || topic.mode === "rocket") return NO_TOPIC;
   if (batch.partition < 0 || batch.partition >= topic.partitions)

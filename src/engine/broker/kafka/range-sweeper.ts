@@ -1,7 +1,6 @@
 // Removes the ranges that hide nothing any more: those of committed transactions, and aborted ones whose records are deleted or
 // packed. A committed transaction goes after its last range. Joins aborted ranges that are neighbours.
 
-import { FEATURE } from "../../../base/model/features.ts";
 import type { KeyedCommand } from "../../../base/model/keyed-commands.ts";
 import {
   ABORTED_LATE,
@@ -60,8 +59,7 @@ export class RangeSweeper {
     for (const one of transactions.committed()) {
       for (const range of transactions.rangesOf(one)) yield [rangeRemoved(range, range.first)];
       const { number } = one.head;
-      const note = state.featureLevel >= FEATURE.notedCommits ? [commitNoted(number)] : [];
-      yield [transactionRemoved(number), ...note];
+      yield [transactionRemoved(number), commitNoted(number)];
     }
     if (clock.monotonicMs() - this.#abortedMs < this.#tuning.retentionPassMs) return;
     const { packedRangesKept } = this.#tuning;
@@ -78,7 +76,7 @@ export class RangeSweeper {
           yield [rangeRemoved(place, first)];
         for (const { first, number } of ending(ranges, from, floor))
           if (number !== ABORTED_LATE) yield [rangeRemoved(place, first)];
-        if (state.featureLevel >= FEATURE.freedRanges) yield* this.#joins(topic, partition, floor);
+        yield* this.#joins(topic, partition, floor);
       }
     }
     this.#abortedMs = clock.monotonicMs();

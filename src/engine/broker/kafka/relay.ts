@@ -1,7 +1,6 @@
 // Carries a Kafka request from a follower to the leader, and its reply back, over the authenticated link between the two.
 // The listeners encode and carry out the requests. A request counts only in the term for which it was sent.
 
-import { FEATURE } from "../../../base/model/features.ts";
 import type { RelayedRequest, RelayMessage } from "../../../base/model/relayed.ts";
 import type { Replica } from "../../replica/mod.ts";
 
@@ -37,9 +36,8 @@ export class Relay {
    * @param end Called at most once, asynchronously. It gets no reply if the leader has declined, changed or become unreachable.
    */
   ask(request: RelayedRequest, end: Asked["end"]): (() => void) | undefined {
-    const { clock, consensus, raft, self, state } = this.#replica;
+    const { clock, consensus, raft, self } = this.#replica;
     const { leaderId, term } = raft;
-    if (state.featureLevel < FEATURE.kafkaRelay) return undefined;
     if (leaderId === undefined || leaderId === self.nodeId) return undefined;
     // The time keeps a reply to an earlier run of this node from matching.
     const id = `${clock.wallMs()}-${this.#count++}`;

@@ -4,7 +4,6 @@
 //
 //   value: for each mark, in the order of offsets: first offset f64 | next offset f64 | highest time f64
 
-import { FEATURE } from "../../../base/model/features.ts";
 import { KEYED_TABLE, NO_KEY } from "../../../base/model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { storedBytesOf, type Topic } from "../../topics/mod.ts";
@@ -108,7 +107,6 @@ export class TimeMarks {
 
   /** Adds marks that do not overlap each other, as far as their offsets have none yet. */
   #add(topic: Topic, partition: number, marks: readonly TimeMark[]): void {
-    if (this.#replica.state.featureLevel < FEATURE.timeMarks) return;
     const marking = this.#markingOf(topic, partition);
     const added = marks.flatMap(({ first, next, timeMs }) =>
       divide(marking.marks, first, next)

@@ -16,7 +16,7 @@ export type TransactionError =
   | "invalidTransactionTimeout"
   | "transactionalIdAuthorizationFailed"
   | "transactionalIdNotFound"
-  /** The transaction waited in the memory of an earlier leader. */
+  /** The transaction is lost: a leader of 0.3.0 had it in its memory. */
   | "unknownProducerId"
   /** No error of Kafka's: the request may be a late copy, so the listener closes its connection. Most clients repeat it. */
   | "connectionTooOld";
@@ -38,15 +38,8 @@ export interface Transactor extends ProducerEpoch, IdUser {
 /** The coordinator's decision on a request. */
 export type Decision<T = undefined> = Result<T, TransactionError>;
 
-/** The ways in which a transaction ends. Only one that waits in the leader's memory is `refused` or ends by `leader_changed`. */
+/** The ways in which a transaction ends. */
 export type Endings = Record<
-  | "committed"
-  | "aborted"
-  | "fenced"
-  | "timed_out"
-  | "aborted_by_operator"
-  | "restored"
-  | "refused"
-  | "leader_changed",
+  "committed" | "aborted" | "fenced" | "timed_out" | "aborted_by_operator" | "restored",
   number
 >;

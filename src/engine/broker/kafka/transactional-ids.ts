@@ -3,7 +3,6 @@
 
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { encodeCommand, putCommand } from "../../../base/model/command-codec.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import { logIdOf } from "../../../base/model/repair-commands.ts";
 import { fullName, partsOfName, type Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
@@ -49,12 +48,9 @@ export class TransactionalIds {
     this.#tuning = tuning;
     this.#shares = shares;
     const { ids } = replica.state;
-    const idsMax = (): number => this.#idsMax;
     this.#count = shares.limit({
       name: "transactional_ids",
-      get max() {
-        return idsMax();
-      },
+      max: tuning.transactionalIdsMax,
       total: () => ids.size + this.#pending.weight,
       parts: () => ids.rings().map((ring) => [ownerOfId(shares, ring), ring.size]),
     });
@@ -72,19 +68,8 @@ export class TransactionalIds {
     return encodeCommand({ kind: "keyedSet", ...placeOfId(id), value }).length;
   }
 
-  get #isLogged(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.loggedTransactions;
-  }
-
-  get #logTag(): string | undefined {
-    const { state } = this.#replica;
-    return state.featureLevel >= FEATURE.taggedIds ? logTagOf(logIdOf(this.#replica)) : undefined;
-  }
-
-  /** Nodes below the feature level keep an object for each id. */
-  get #idsMax(): number {
-    const { transactionalIdsMax, stagedIdsMax } = this.#tuning;
-    return this.#isLogged ? transactionalIdsMax : Math.min(transactionalIdsMax, stagedIdsMax);
+  get #logTag(): string {
+    return logTagOf(logIdOf(this.#replica));
   }
 
   /** Number of topics that an id remembers. */
@@ -122,11 +107,7 @@ export class TransactionalIds {
   /** Adds the state of an id, with the time of the entry, to the log entry being built, which must have space for it. */
   set(id: string, given: IdState): void {
     const { batcher, writes } = this.#replica;
-    const value = encodeIdState(
-      { ...given, timeMs: batcher.timestampMs },
-      this.#isLogged,
-      this.#logTag,
-    );
+    const value = encodeIdState({ ...given, timeMs: batcher.timestampMs }, true, this.#logTag);
     batcher.addCommand((writer) =>
       putCommand(writer, { kind: "keyedSet", ...placeOfId(id), value }),
     );
@@ -146,7 +127,7 @@ export class TransactionalIds {
     const { ids } = state;
     if (ids.size === 0 || gate.refusal !== undefined || this.#forgetting.size > 0) return;
     const idleMs = this.#time.now() - this.#tuning.transactionalIdIdleMsMax;
-    let surplus = ids.size + this.#pending.weight - this.#idsMax;
+    let surplus = ids.size + this.#pending.weight - this.#tuning.transactionalIdsMax;
     let surplusBytes = ids.storedBytes - this.#tuning.transactionalIdsBytesMax;
     const heaviest =
       surplus > 0 || surplusBytes > 0
@@ -160,7 +141,7 @@ export class TransactionalIds {
         if (left === 0) return;
         const isIdle = idTimeOf(value) <= idleMs;
         const isKept = !isIdle && !((surplus > 0 || surplusBytes > 0) && isHeaviest(ring));
-        if (isKept && (this.#logTag === undefined || idTagOf(value) !== undefined)) break;
+        if (isKept && idTagOf(value) !== undefined) break;
         const id = decodeText(key);
         const { phase, transaction } = decodeIdState(value);
         // A transaction that was lost with a leader's memory stays open until its producer returns.

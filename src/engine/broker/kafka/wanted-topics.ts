@@ -1,7 +1,6 @@
 // Creates the topics that Kafka's clients ask for in their metadata. They ask any node and never turn to the leader for
-// that, so a follower passes the names on. Unlike `relay.ts`, this works with nodes of feature level 3.
+// that, so a follower passes the names on.
 
-import { FEATURE } from "../../../base/model/features.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { isKafkasOwn, type TopicRequest } from "../../topics/mod.ts";
 import type { TopicChanges } from "../topic-changes.ts";
@@ -26,11 +25,11 @@ export class WantedTopics {
     names: readonly string[],
     partitions: number,
   ): ReturnType<TopicChanges["create"]> | undefined {
-    const { consensus, raft, self, state } = this.#replica;
+    const { consensus, raft, self } = this.#replica;
     const { leaderId } = raft;
     if (leaderId === self.nodeId)
       return this.#changes.create(names.map((name) => requestFor(name, partitions)));
-    if (leaderId !== undefined && state.featureLevel >= FEATURE.kafka)
+    if (leaderId !== undefined)
       consensus.sendControl(leaderId, { kind: "topicsWanted", names, partitions });
     return undefined;
   }

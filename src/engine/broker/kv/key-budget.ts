@@ -3,7 +3,6 @@
 // accepts as the leader. What another leader has accepted, it stores, and reports if that is too much.
 
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import type { SharedLimit, SharedTable, Shares } from "../../../base/model/shares.ts";
 import type { Namespace } from "../../kv/mod.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
@@ -169,8 +168,7 @@ export class KeyBudget {
       this.#tuning.tombstonesMin,
       remnantBytesMax / 2 / EMPTY_NAMESPACE_BYTES,
     );
-    if (this.#replica.state.featureLevel >= FEATURE.namespaceRemoval)
-      this.#removeEmpty(keptMax, isInUse);
+    this.#removeEmpty(keptMax, isInUse);
     const kept = Math.min(this.#emptyCount, keptMax);
     this.#forgetTombstones(remnantBytesMax - kept * EMPTY_NAMESPACE_BYTES);
   }

@@ -5,7 +5,6 @@
 import { decodeLatin1, decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import {
   KV_DELETED_COMMAND_BYTES,
@@ -17,22 +16,11 @@ import { DUPLICATE, firstWrite, NO_ENTRY, SYNCED } from "../../../base/model/pro
 import type { Shares } from "../../../base/model/shares.ts";
 import type { KeyView, Namespace } from "../../kv/mod.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
-import {
-  Idempotency,
-  type KeyGuard,
-  namedKey,
-  namespaceScope,
-  rememberedBytes,
-  type ScopedKey,
-} from "../idempotency.ts";
+import { Idempotency, type KeyGuard, namedKey, rememberedBytes } from "../idempotency.ts";
+import { namespaceScope } from "../legacy.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { counterIn, sumOf } from "./counters.ts";
-import {
-  EMPTY_NAMESPACE_BYTES,
-  KEY_OVERHEAD_BYTES,
-  KeyBudget,
-  type KvLimits,
-} from "./key-budget.ts";
+import { KEY_OVERHEAD_BYTES, KeyBudget, type KvLimits } from "./key-budget.ts";
 import { creationBytes, Namespaces } from "./namespaces.ts";
 
 const NO_DETAIL = new Uint8Array(0);
@@ -125,14 +113,8 @@ export class KeyValues {
     const id = this.#idOf(namespace);
     if (id !== undefined && this.#keys.isKnown(waiter, namespaceScope(id), idempotencyKey, note))
       return true;
-    const named = this.#named(namespace, idempotencyKey);
-    return named !== undefined && this.#keys.isKnown(waiter, named.scope, named.key, note);
-  }
-
-  /** An idempotency key under the name of its namespace; undefined at a feature level that stores it under the id. */
-  #named(namespace: string, key: Uint8Array | undefined): ScopedKey | undefined {
-    const isNamed = this.#replica.state.featureLevel >= FEATURE.namespaceRemoval;
-    return isNamed && key !== undefined ? namedKey(namespace, key) : undefined;
+    const named = namedKey(namespace, idempotencyKey);
+    return this.#keys.isKnown(waiter, named.scope, named.key, note);
   }
 
   /** Logs the put or deletion that a request leads to, once its conditions hold. */
@@ -152,27 +134,22 @@ export class KeyValues {
       this.#nothingThere(waiter);
       return undefined;
     }
-    const named = this.#named(step.namespace, idempotencyKey);
-    // Below the level of named idempotency keys, even a deletion of nothing creates the namespace, for its id.
-    const isLeftEmpty =
-      !isChange && named === undefined && this.#idOf(step.namespace) === undefined;
-    const emptyBytes = (this.#namespaces.createdCount + 1) * EMPTY_NAMESPACE_BYTES;
+    const named = idempotencyKey && namedKey(step.namespace, idempotencyKey);
     const detail = (addition && step.value) ?? NO_DETAIL;
-    const bytes =
-      this.bytesOf(step) + rememberedBytes(named?.key ?? idempotencyKey) + detail.length;
-    const tooLarge =
-      this.sizeRefusal(bytes) ??
-      (isLeftEmpty ? this.budget.refusal(step.namespace, { bytes: emptyBytes }) : undefined);
+    const bytes = this.bytesOf(step) + rememberedBytes(named?.key) + detail.length;
+    const tooLarge = this.sizeRefusal(bytes);
     if (tooLarge !== undefined) return tooLarge;
     replica.batcher.open(bytes);
     const cas = isChange ? this.add(step, isExpired) : 0;
     if (step.added !== undefined) addition?.note(step.added.sum);
     const count = isChange ? 1 : 0;
-    if (idempotencyKey !== undefined) {
-      const scope = named?.scope ?? namespaceScope(this.#namespaces.ensure(request.namespace));
-      const done = { partition: 0, count, firstOffset: cas, detail };
-      this.#keys.remember(scope, named?.key ?? idempotencyKey, done);
-    }
+    if (named !== undefined)
+      this.#keys.remember(named.scope, named.key, {
+        partition: 0,
+        count,
+        firstOffset: cas,
+        detail,
+      });
     const duplicate = firstWrite(idempotencyKey);
     replica.concerns.add(request.ack, waiter, cas, count, 0, duplicate);
     replica.batcher.close();

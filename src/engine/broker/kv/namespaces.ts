@@ -106,7 +106,7 @@ export class Namespaces {
     this.#replica.writes.together(FLOOR_BYTES, () => this.#setFloor(id, name, tombstoneCasMax));
   }
 
-  /** Removes a namespace that has neither keys nor unapplied changes of keys. Needs `FEATURE.namespaceRemoval`. */
+  /** Removes a namespace that has neither keys nor unapplied changes of keys. */
   remove({ id, name, tombstoneCasMax }: Namespace): void {
     const { writes } = this.#replica;
     const removal = { kind: "namespaceRemoved", namespaceId: id, name } as const;

@@ -2,7 +2,6 @@
 // queue skips its record. So a cancellation costs the same, however many jobs wait before it.
 
 import { CANCEL_MARK_BYTES, cancelMarkRemoved } from "../../../base/model/cancel-mark.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import type { JobLocation } from "../../../base/model/job-key.ts";
 import { HELD, MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../../base/model/queue-codec.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
@@ -45,13 +44,9 @@ export class Cancellations {
     });
   }
 
-  /** Whether every node understands marks, and there is room for another. */
+  /** Whether there is room for another mark. */
   mayMark({ topicName }: Queue): boolean {
-    const { replica, shares } = this.#deps;
-    return (
-      replica.state.featureLevel >= FEATURE.cancelMarks &&
-      this.#limit.fits(shares.ownerOfName(topicName))
-    );
+    return this.#limit.fits(this.#deps.shares.ownerOfName(topicName));
   }
 
   /** Cancels an untracked job. If it is in its key's backlog, the same entry takes it out of that count. */

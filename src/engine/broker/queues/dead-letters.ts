@@ -163,9 +163,9 @@ export class DeadLetters {
     if (topic === undefined || topic.isBeingDeleted || topic.mode !== "sealed")
       return "dead_letter_topic_missing";
     if (replica.gate.diskRefusal !== undefined) return "disk_full";
-    // The brief form is for a letter that is too large, and while an older leader could pass the trace on in a redrive.
+    // The brief form is for a letter that is too large.
     const brief = { reason: failure.reason.slice(0, BRIEF_REASON_CHARS_MAX) };
-    for (const form of this.#changes.hasVerbs ? [failure, shortened(failure), brief] : [brief]) {
+    for (const form of [failure, shortened(failure), brief]) {
       const letter = editedRecord(record, letterHeaders(queue, job, record, form));
       if (form !== brief && !fitInUrl(letter.headers)) continue;
       const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));

@@ -23,7 +23,7 @@ import {
   deadJobRemoved,
 } from "../../../base/model/dead-job.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
+import { FEATURE_LEVEL_MIN } from "../../../base/model/features.ts";
 import { type JobFailure, REASON_CHARS_MAX, type TrackedJob } from "../../../base/model/queue.ts";
 import {
   MESSAGE_HELD_BYTES,
@@ -78,7 +78,7 @@ export class KeptJobs {
   readonly #addedChars: Pending<true>;
   /** The dead jobs that unapplied entries remove, each with its queue. */
   readonly #removed: Pending<Queue>;
-  /** Set until the first tick of a leader whose predecessor may have been an older version. */
+  /** Set until this node's first tick as the leader, if it has opened the log of an early release. */
   #needsRecount: boolean;
   /** The most dead jobs that may stay. A log of 0.6.0 can have the tenants' reserves on top of the limit, and loses none by an upgrade. */
   #allowed = 0;
@@ -89,10 +89,8 @@ export class KeptJobs {
     const { state, leadership } = replica;
     this.#deps = deps;
     this.#tuning = tuning;
-    // The first entry of a term can raise the level.
-    this.#needsRecount = state.featureLevel < FEATURE.cancelMarks;
+    this.#needsRecount = state.featureLevel < FEATURE_LEVEL_MIN;
     leadership.onBegin(() => {
-      this.#needsRecount ||= state.featureLevel < FEATURE.cancelMarks;
       const reserves = Math.floor(tuning.deadJobsMax * RESERVED_PART);
       this.#allowed = Math.min(state.queues.dead.size, tuning.deadJobsMax + reserves);
     });
@@ -131,11 +129,6 @@ export class KeptJobs {
     const bytes = MESSAGE_SETTLED_BYTES + 2 * QUEUE_ADVANCED_BYTES + DEAD_JOB_BYTES + 3 * chars;
     writes.together(bytes, () => {
       changes.settle(queue, job, SETTLED.dead);
-      if (!changes.hasVerbs) {
-        changes.totals.of(queue).forgotten += 1;
-        this.#uncount(queue, job.partition, 1);
-        return;
-      }
       const dead = { ...job, timeMs: batcher.timestampMs, reason, stackTrace };
       batcher.addCommand((writer) => putCommand(writer, deadJobKept(queue, dead)));
       this.#addedChars.set("", true, writes.openIndex, chars);
@@ -191,9 +184,8 @@ export class KeptJobs {
    * forgotten, which would count again once the queue gets such a topic.
    */
   #recount(queue: Queue): void {
-    const { replica, changes } = this.#deps;
-    const { state, writes } = replica;
-    if (queue.settings.deadLetter !== "" || !changes.mayReturn) return;
+    const { state, writes } = this.#deps.replica;
+    if (queue.settings.deadLetter !== "") return;
     const partitions = state.byId(queue.topicId)?.partitions ?? 0;
     for (let partition = 0; partition < partitions; partition++) {
       const { deadCount, redrivenCount } = queue.positionOf(partition);

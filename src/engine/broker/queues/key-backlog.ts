@@ -43,7 +43,7 @@ export class KeyBacklogs {
     const { queueChainMax, queueBlockedKeysMax } = this.#tuning;
     const name = nameOf(queue, partition, keyHash);
     const count = (this.#blocked.get(name) ?? 0) + 1;
-    if (count >= queueChainMax && this.#changes.mayReturn) {
+    if (count >= queueChainMax) {
       this.#blocked.delete(name);
       return true;
     }

@@ -178,7 +178,7 @@ export class LeaseEntry {
       leasedUntilMs,
       spanMs: timeoutMs === undefined ? 0 : grantedMs,
       tag,
-      hasExpired: hasExpired && changes.hasVerbs,
+      hasExpired,
     };
     changes.track(queue, leased, how);
     const { partition, offset, isRedriven } = job;

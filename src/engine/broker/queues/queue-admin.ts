@@ -1,8 +1,7 @@
 // An operator's requests to a work queue: pause and resume it or one of its keys, discard jobs, and bring dead ones back.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
 import type { QueueSettings } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { noSuchPartition, type Queue, type Topic } from "../../topics/mod.ts";
@@ -44,21 +43,6 @@ interface Dependencies {
   readonly find: (topic: string, group: string) => Found;
 }
 
-/** The refusal of a time limit, a rate, a pause or a discard below their feature level. */
-export const adminRefusal = ({ state }: Replica): Refusal | undefined =>
-  state.featureLevel >= FEATURE.queueAdmin
-    ? undefined
-    : refuse(
-        "upgrade_pending",
-        "Cannot limit, pause or discard jobs yet: some nodes of the cluster run an older version that does not support it",
-      );
-
-/** The refusal of a merge, a limit of leases or a cancellation below their feature level. */
-export const NO_VERBS = refuse(
-  "upgrade_pending",
-  "Cannot set coalesce or max_leased, or cancel jobs yet: some nodes of the cluster run an older version that does not support it",
-);
-
 /** Pauses queues and discards their jobs, on the leader. */
 export class QueueAdmin {
   readonly #deps: Dependencies;
@@ -69,18 +53,13 @@ export class QueueAdmin {
     this.#tuning = tuning;
   }
 
-  #find({ topic, group }: QueueName): Found {
-    const refusal = adminRefusal(this.#deps.replica);
-    return refusal === undefined ? this.#deps.find(topic, group) : fail(refusal);
-  }
-
   /** Resolves with the new settings, once the leases that were granted before them are committed too. */
   pause(
     request: QueueName & { readonly key: Uint8Array | undefined; readonly isPaused: boolean },
   ): Outcome<QueueSettings> {
     const { controls, replica } = this.#deps;
     const paused = controls.submit(() => {
-      const found = this.#find(request);
+      const found = this.#deps.find(request.topic, request.group);
       if (!found.ok) return { answer: found };
       const { queue } = found.value;
       const changed = withPause(queue, request.key, request.isPaused, this.#tuning);
@@ -96,7 +75,7 @@ export class QueueAdmin {
   }
 
   discard(request: DiscardRequest): Outcome<Discarded> {
-    const { discard, changes } = this.#deps;
+    const { discard } = this.#deps;
     const { state } = request;
     return this.#on<Discarded>(request, (queue, topic) => {
       if (state === "dead")
@@ -106,10 +85,9 @@ export class QueueAdmin {
           return succeed({ discarded, leased: 0, cancelled: 0, more });
         });
       const { partition = 0 } = request.place ?? {};
-      const refusal =
-        (state === "waiting" || changes.hasVerbs ? undefined : NO_VERBS) ??
-        (partition < topic.partitions ? undefined : noSuchPartition(topic, partition));
-      return refusal ? Promise.resolve(fail(refusal)) : discard.run(queue, topic, request, state);
+      return partition < topic.partitions
+        ? discard.run(queue, topic, request, state)
+        : Promise.resolve(fail(noSuchPartition(topic, partition)));
     });
   }
 
@@ -122,7 +100,7 @@ export class QueueAdmin {
     const { replica } = this.#deps;
     if (replica.gate.refusal !== undefined) return Promise.resolve(fail(replica.gate.refusal));
     return settled(replica, () => {
-      const found = this.#find(name);
+      const found = this.#deps.find(name.topic, name.group);
       return found.ok ? act(found.value.queue, found.value.topic) : Promise.resolve(found);
     });
   }

@@ -15,7 +15,6 @@
 import { cancelMarkSet } from "../../../base/model/cancel-mark.ts";
 import { putCommand } from "../../../base/model/command-codec.ts";
 import { refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import { newJob, type QueuePosition, type TrackedJob } from "../../../base/model/queue.ts";
 import {
   HELD,
@@ -96,16 +95,6 @@ export class QueueChanges {
           ]),
       ),
     });
-  }
-
-  /** Whether every node understands jobs that come back, backlogs of keys, and the counts of lost and redriven jobs. */
-  get mayReturn(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.queueReturns;
-  }
-
-  /** Whether every node understands kept dead jobs, the flags of jobs, and merges. */
-  get hasVerbs(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.queueVerbs;
   }
 
   /** Number of further leases that a queue's `leasedMax` allows, counting unapplied log entries too. */
@@ -268,7 +257,7 @@ export class QueueChanges {
   /** Tracks a dead job again, as due and without attempts. */
   revive(queue: Queue, { partition, offset }: PartitionOffset, keyHash: number): void {
     const job = newJob(partition, offset, keyHash, this.#replica.writes.entryMs);
-    this.track(queue, { ...job, isRedriven: this.hasVerbs }, HELD.back);
+    this.track(queue, { ...job, isRedriven: true }, HELD.back);
     this.added(1);
   }
 
@@ -313,7 +302,7 @@ export class QueueChanges {
     name: Exclude<keyof QueuePosition, "nextOffset">,
     by: number,
   ): void {
-    if (by <= 0 || (name !== "deadCount" && !this.mayReturn)) return;
+    if (by <= 0) return;
     const position = this.positionOf(queue, partition);
     this.#put(queue, partition, { ...position, [name]: position[name] + by });
   }
@@ -322,7 +311,7 @@ export class QueueChanges {
   advance(queue: Queue, partition: number, nextOffset: number, topic: Topic): void {
     const before = this.positionOf(queue, partition);
     const start = topic.startOffset[partition] ?? 0;
-    const isLoss = this.mayReturn && start > before.nextOffset;
+    const isLoss = start > before.nextOffset;
     const lost = isLoss
       ? this.#unreadJobCount(queue, topic, partition, before.nextOffset, start)
       : 0;

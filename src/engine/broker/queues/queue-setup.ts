@@ -25,7 +25,6 @@ import {
   type MayUse,
   sparing,
 } from "./dead-letter-topic.ts";
-import { adminRefusal, NO_VERBS } from "./queue-admin.ts";
 
 /** A request to make a consumer group a work queue, or to change the queue's settings. */
 export interface QueueRequest {
@@ -108,24 +107,16 @@ export class QueueSetup {
     Refusal
   > {
     const { state } = this.#replica;
-    if (state.featureLevel < FEATURE.queues) return fail(NOT_YET);
     const topic = state.byName(name);
     if (topic === undefined || topic.isBeingDeleted) return fail(noSuchTopic(name));
     const known = state.queues.byName(topic.id, group);
     const chosen = state.featureLevel >= FEATURE.lossyQueues && chosenLossesOf(asked);
     const before = known?.settings ?? { ...USUAL, ...defaults };
     const settings: QueueSettings = { ...before, ...asked, ...chosen };
-    if (settings.isRetaining && state.featureLevel < FEATURE.queueReturns)
-      return fail(CANNOT_RETAIN);
     if (settings.isCoalescing && !settings.isOrderedByKey)
       return fail(invalidParameter("coalesce", true, 'needs "order":"key"'));
-    const hasVerbs =
-      (settings.isCoalescing ?? settings.coalesceHeader ?? settings.leasedMax) !== undefined;
-    if (hasVerbs && state.featureLevel < FEATURE.queueVerbs) return fail(NO_VERBS);
-    const hasLimits = (settings.timeoutMs ?? settings.rate) !== undefined;
     const isDefault = !known && asked.deadLetter === undefined && settings.deadLetter !== "";
     const refusal =
-      (hasLimits ? adminRefusal(this.#replica) : undefined) ??
       this.#refusalOf(topic, group, known, settings) ??
       (asked.deadLetter ? lettersRefusal(state, topic, asked.deadLetter, may) : undefined) ??
       (isDefault ? defaultLettersRefusal(state, topic, settings.deadLetter, may) : undefined);
@@ -193,13 +184,3 @@ export class QueueSetup {
     return refuse("limit_exceeded", message, fields);
   }
 }
-
-const NOT_YET = refuse(
-  "upgrade_pending",
-  "Cannot create work queues yet: some nodes of the cluster run an older version that does not support them",
-);
-
-const CANNOT_RETAIN = refuse(
-  "upgrade_pending",
-  "Cannot set retain yet: some nodes of the cluster run an older version that does not support it",
-);

@@ -19,7 +19,7 @@ import { encodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
-import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
 import { causeOf, comparedOf } from "../../../base/model/failure-cause.ts";
 import { headerTexts, type PackedRecord } from "../../../base/model/packed-headers.ts";
 import {
@@ -144,10 +144,9 @@ export class Redrive {
 
   /** Gives dead letters back to their queues. If it fails, the earlier letters stay sent. */
   run(request: RedriveRequest): Outcome {
-    const { replica, changes } = this.#deps;
+    const { replica } = this.#deps;
     const from = replica.state.byName(request.topic);
     const { only = {} } = request;
-    const isFiltered = Object.values(only).some((value) => value !== undefined);
     const refusal =
       replica.gate.refusal ??
       (from === undefined ? noSuchTopic(request.topic) : undefined) ??
@@ -155,7 +154,6 @@ export class Redrive {
         ? noSuchPartition(from, only.partition ?? 0)
         : undefined) ??
       (from?.settings.mayHaveHoles ? compactedTopic(from.name, "have dead letters") : undefined) ??
-      (isFiltered && !changes.mayReturn ? NOT_YET : undefined) ??
       (this.running >= this.#tuning.queueRunsMax ? TOO_MANY : undefined);
     if (refusal !== undefined || from === undefined)
       return Promise.resolve(fail(refusal ?? noSuchTopic(request.topic)));
@@ -255,8 +253,7 @@ export class Redrive {
       const isWanted = matches(run.request.only, letter, origin, queue);
       const mayBeSent =
         queue === undefined || run.request.mayWrite({ topic: queue.topicName, group: queue.group });
-      // Without marks, which older nodes do not know, no letter behind a gap can be sent.
-      if (!isWanted || !mayBeSent || (run.hasGap && !this.#deps.changes.mayReturn)) {
+      if (!isWanted || !mayBeSent) {
         if (isWanted) run.result.skipped += 1;
         run.hasGap = true;
         run.offset += 1;
@@ -343,11 +340,6 @@ export class Redrive {
     });
   }
 }
-
-const NOT_YET = refuse(
-  "upgrade_pending",
-  "Cannot choose dead letters yet: some nodes of the cluster run an older version that does not support it",
-);
 
 function matches(
   { topic, group, key, place, header, cause }: LetterFilter = {},

@@ -103,15 +103,14 @@ export class Revival {
       return succeed("tracked");
     }
     const counted = this.#counted(queue, origin, progress);
-    const isTracked = isStored && changes.mayReturn;
-    if (isTracked) {
+    if (isStored) {
       if (!this.hasRoom(queue)) return fail(QUEUES_FULL);
       writes.together(MESSAGE_HELD_BYTES + counted.bytes, () => {
         changes.revive(queue, origin, keyHash);
         counted.write();
       });
     } else this.#copy(believed, topic, counted);
-    return succeed(isTracked ? "tracked" : "copied");
+    return succeed(isStored ? "tracked" : "copied");
   }
 
   /** Takes a letter's job out of its queue's count of dead jobs, in one log entry with `progress`. */

@@ -50,9 +50,9 @@ export class QueueSweeper {
   }
 
   tick(): void {
-    const { replica, wakeups, changes } = this.#deps;
+    const { replica, wakeups } = this.#deps;
     const { state, gate } = replica;
-    if (this.#noted.size === 0 || gate.refusal !== undefined || !changes.mayReturn) return;
+    if (this.#noted.size === 0 || gate.refusal !== undefined) return;
     const budget = { left: this.#tuning.queueCountedPerStep };
     for (const queue of this.#noted) {
       if (budget.left <= 0) break;

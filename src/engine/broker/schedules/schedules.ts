@@ -5,7 +5,6 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { COMMAND_HEADER_BYTES, putCommand } from "../../../base/model/command-codec.ts";
 import { beatAfter, dueTimesOf, dueTimesOfRow } from "../../../base/model/due-times.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import {
   isFired,
   isShortKey,
@@ -41,17 +40,9 @@ import { scheduleBytes, type Topic } from "../../topics/mod.ts";
 import { contentBytes, settingsRefusal } from "../record-rules.ts";
 import type { BrokerTuning } from "../tuning.ts";
 
-const TOO_EARLY = refuse(
-  "upgrade_pending",
-  "Cannot store schedules yet: some nodes of the cluster run an older version that does not support them",
-);
 const FOREIGN_TIMER = refuse(
   "forbidden",
   "A short-lived token cannot pause or resume a timer that another kind of token has set or paused",
-);
-const ADMIN_TOO_EARLY = refuse(
-  "upgrade_pending",
-  "Cannot pause a schedule or set until_ms yet: some nodes of the cluster run an older version that does not support that",
 );
 const SHRINKS_ON = ". Fired timers have made some room: repeat the request to shrink more";
 const NEXT_SHOWN = 3;
@@ -174,8 +165,7 @@ export class Schedules {
       max: bytesMax,
       setting: "RF_SCHEDULE_BYTES",
       total: () => state.schedules.bytes + this.#pending.weight,
-      reclaimable: () =>
-        state.featureLevel < FEATURE.shortTimers ? 0 : state.schedules.shrinkableBytes,
+      reclaimable: () => state.schedules.shrinkableBytes,
       parts: () =>
         Array.from(state.schedules.usage(), ([topicId, bytes]) => [
           shares.ownerOfName(state.byId(topicId)?.name ?? ""),
@@ -217,8 +207,6 @@ export class Schedules {
       const outcome = { isChanged: old !== undefined, row: old };
       return succeed({ outcome, write: old && { ...place, after: undefined } });
     }
-    if (this.#replica.state.featureLevel < FEATURE.schedules) return fail(TOO_EARLY);
-    if (change.schedule.untilMs !== undefined && !this.#canAdminister) return fail(ADMIN_TOO_EARLY);
     const made = this.#replacing(old, change.schedule, nowMs);
     if (!made.ok) return made;
     const isStored = (bytes: Uint8Array): boolean =>
@@ -256,19 +244,11 @@ export class Schedules {
     guest: number | undefined,
     isSame: boolean,
   ): ScheduleRow {
-    if (row === old || row.record === undefined || !this.#knowsGuests) return row;
+    if (row === old || row.record === undefined) return row;
     if (old?.guest === guest) return { ...row, guest };
     if (guest !== undefined && isSame) return { ...row, guest: old?.guest };
     if (old?.guest !== undefined) return { ...row, guest, isPaused: undefined };
     return row.isPaused === true ? row : { ...row, guest };
-  }
-
-  get #knowsGuests(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.guestTimers;
-  }
-
-  get #canAdminister(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.scheduleAdmin;
   }
 
   /** A pause leaves the due time as it is, so the schedule goes on as after an outage. */
@@ -282,15 +262,13 @@ export class Schedules {
     if (old === undefined) return fail(noSuchSchedule(place.topic.name, name));
     const isGuest = asker !== undefined;
     if (isGuest && old.timing.kind !== "at") return fail(ONLY_TIMERS);
-    if (isGuest && old.record !== undefined && old.guest !== asker && this.#knowsGuests)
-      return fail(FOREIGN_TIMER);
+    if (isGuest && old.record !== undefined && old.guest !== asker) return fail(FOREIGN_TIMER);
     const isChanged = isPaused !== (old.isPaused === true);
     // Another token's pause is not a guest's to end.
     const guest = isGuest || !isPaused ? old.guest : undefined;
     if (!isChanged && guest === old.guest) return succeed({ outcome: { isChanged, row: old } });
     if (old.record === undefined)
       return fail(refuse("schedule_not_found", `Cannot pause ${name}: it has fired or ended`));
-    if (!this.#canAdminister) return fail(ADMIN_TOO_EARLY);
     const changed = { ...old, isPaused, guest };
     const made = skipsMissed === true ? this.#skipping(changed, nowMs) : succeed(changed);
     if (!made.ok) return made;
@@ -315,7 +293,7 @@ export class Schedules {
 
   /** The record of a firing as it is written. */
   firing(name: string, record: PlainRecord, dueMs: number, previousMs: number): PlainRecord {
-    return firingOf(name, record, dueMs, this.#canAdminister ? previousMs : -1);
+    return firingOf(name, record, dueMs, previousMs);
   }
 
   /** The row for a schedule that takes the place of `old`. The due times of a name only rise, so none fires twice. */
@@ -398,7 +376,6 @@ export class Schedules {
   /** Gives one fired timer its short form at each step. Spares those that `planned` will change. */
   *#shrink(planned: readonly RowWrite[]): Generator<void> {
     const { state, writes } = this.#replica;
-    if (state.featureLevel < FEATURE.shortTimers) return;
     const spared = new Set(planned.map(({ topic, name }) => pendingKey(topic.id, name)));
     for (const { topicId, name, row } of state.schedules.takeFired(this.#tuning.timersShrunkMax)) {
       const topic = state.byId(topicId);

@@ -9,7 +9,6 @@ import type { BucketDependencies } from "../dependencies.ts";
 import type { Rounds } from "../packs/rounds.ts";
 import { Audit } from "./audit.ts";
 import { Checkpoints } from "./checkpoints.ts";
-import { hasClaims } from "./claims.ts";
 import { Guard } from "./guard.ts";
 import { isPassing, Loops } from "./loops.ts";
 import { claimFolder } from "./naming.ts";
@@ -27,7 +26,6 @@ export class Backup {
         readonly lead: Loops;
         readonly shipper: Shipper;
         readonly checkpoints: Checkpoints;
-        readonly hasClaim: boolean;
       }
     | undefined;
   /** Set while an operator's claim is carried out. */
@@ -64,9 +62,7 @@ export class Backup {
 
   tick(): void {
     const { replica, status } = this.#deps;
-    // A leader needs a claim as soon as the feature level allows one, or its successor may not know its objects.
-    if (this.#leading?.lead.isOver || this.#leading?.hasClaim === !hasClaims(replica))
-      this.#endLead();
+    if (this.#leading?.lead.isOver) this.#endLead();
     if (this.#leading === undefined) this.#progress.follow();
     if (this.#leading === undefined && this.#claiming === undefined && replica.isLeading)
       this.#lead();
@@ -100,12 +96,11 @@ export class Backup {
   }
 
   #endLead(): void {
-    const { replica, status } = this.#deps;
+    const { status } = this.#deps;
     this.#leading?.lead.end();
     this.#checkpointIndex = Math.max(this.#checkpointIndex, this.#leading?.checkpoints.index ?? 0);
     this.#leading = undefined;
-    // Without claims, only this memory keeps a copy fenced.
-    if (status.fence !== "diverged" || hasClaims(replica)) status.fence = "unchecked";
+    status.fence = "unchecked";
     // Only the leader knows these.
     status.isContested = false;
     status.unclearFolders = [];
@@ -124,7 +119,7 @@ export class Backup {
     const guard = new Guard(lead);
     const shipper = new Shipper(lead, guard, this.#progress.lackingMs);
     const checkpoints = new Checkpoints(lead, guard, shipper);
-    this.#leading = { lead, shipper, checkpoints, hasClaim: hasClaims(this.#deps.replica) };
+    this.#leading = { lead, shipper, checkpoints };
     lead.run(async () => {
       const found = await lead.persist("upload", () => guard.first());
       lead.check();

@@ -1,10 +1,9 @@
 // A cluster's claims to its folder, as its log keeps them. A copy of a data directory has the same cluster id and the same past.
 // So each leader draws a claim, commits it, and shows it in the bucket before it writes there: a claim in the bucket that the log
-// lacks is from a copy. Below `FEATURE.bucketClaims` there are none.
+// lacks is from a copy.
 
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { succeed } from "../../../base/lib/result.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, NO_KEY } from "../../../base/model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { ClaimName } from "../layout.ts";
@@ -41,10 +40,6 @@ const PLACE = {
   key: NO_KEY,
 };
 
-/** Whether the feature level allows claims. */
-export const hasClaims = ({ state }: Replica): boolean =>
-  state.featureLevel >= FEATURE.bucketClaims;
-
 /** The applied claims of a cluster. */
 export function claimsOf({ state, self: { clusterId } }: Replica): Claims {
   const value = state.keyed.get(PLACE);
@@ -52,13 +47,12 @@ export function claimsOf({ state, self: { clusterId } }: Replica): Claims {
   return stored?.clusterId === clusterId ? stored : { clusterId, history: [] };
 }
 
-/** Commits a change of the claims. Does nothing below their feature level. */
+/** Commits a change of the claims. */
 export async function changeClaims(
   lead: Loops,
   change: (claims: Claims) => Partial<Claims>,
 ): Promise<void> {
   const { broker, replica } = lead.deps;
-  if (!hasClaims(replica)) return;
   const done = succeed(undefined);
   const changed = await lead.during(() =>
     broker.controls.submit(() => {

@@ -39,16 +39,9 @@ import {
   windowKey,
 } from "../layout.ts";
 import { listAll } from "../port.ts";
-import { foldersOf, listCheckpoints, packsOf } from "./catalog.ts";
+import { foldersOf, packsOf } from "./catalog.ts";
 import { type Found, findEnd, readHeader } from "./chain.ts";
-import {
-  changeClaims,
-  claimsOf,
-  drawClaim,
-  foreignAmong,
-  hasClaims,
-  uploadBound,
-} from "./claims.ts";
+import { changeClaims, claimsOf, drawClaim, foreignAmong, uploadBound } from "./claims.ts";
 import { type Loops, NotNow, rhythmOf } from "./loops.ts";
 import { readSigns, type Signs } from "./signs.ts";
 
@@ -177,17 +170,12 @@ export class Guard {
     }
     const signs = await this.#checkSigns();
     const bound = uploadBound(signs.claims, claimsOf(lead.deps.replica));
-    const { replica, settings } = lead.deps;
+    const { settings } = lead.deps;
     // The folder was emptied, or lacks the cluster's marker or this leader's window or claim, so
     // the backup must begin again.
     const isSigned = signs.hasMarker && signs.windows.includes(settings.keepMs);
-    if (!isSigned || (hasClaims(replica) && bound !== Infinity)) lead.end();
-    // Without claims, a checkpoint may be all that a copy has written.
-    const checkpoint = hasClaims(replica)
-      ? undefined
-      : (await listCheckpoints(bucket, clusterId)).at(-1);
-    const isAhead = await this.#isAhead(checkpoint?.index ?? 0);
-    if (isAhead || (newest && (await this.#differs(newest.last, newest.checksum))))
+    if (!isSigned || bound !== Infinity) lead.end();
+    if (newest && (await this.#differs(newest.last, newest.checksum)))
       await this.#diverge(bound === undefined);
     this.uploaded.clear();
     this.#after = after;

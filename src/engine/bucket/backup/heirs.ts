@@ -60,67 +60,8 @@ export async function recordHeir(bucket: Bucket, folder: string, heirId: string)
   await bucket.put(heirKey(folder), encodeText(heirId));
 }
 
-/** Records a take-over by version 0.3.0 that is beyond doubt: a cluster's only folder is that of its source. */
-export async function recordOnlySource(bucket: Bucket, heirs: Heirs, id: string): Promise<Heirs> {
-  const [only, ...others] = [...heirs].filter(([, heir]) => heir?.id === id);
-  const isOnly = only !== undefined && others.length === 0 && heirs.get(id) === undefined;
-  if (!isOnly || only[1]?.isRecorded) return heirs;
-  // A folder whose heir was refused, or damaged on the way, may be the true source.
-  for (const folder of heirs.keys()) {
-    const heir = await readHeir(bucket, folder).catch(unlessDenied({ id }));
-    if (folder !== only[0] && heir?.id === id) return heirs;
-  }
-  await bucket.put(heirRecordKey(only[0], id), encodeText(id));
-  return new Map(heirs).set(only[0], { id, isRecorded: true });
-}
-
-/** A take-over that is allowed. */
-export interface TakeOver {
-  /** The clusters that stop writing: the source, and those that had taken it over before. */
-  readonly clusters: readonly string[];
-  readonly heirs: Heirs;
-}
-
-/**
- * Checks a take-over, and changes nothing. Throws `FatalError` if it would displace a cluster that the operator has not named.
- * @param insteadOf The cluster that owns the source's folder now, if that is another one.
- */
-export async function planTakeOver(
-  bucket: Bucket,
-  sourceId: string,
-  insteadOf: string | undefined,
-): Promise<TakeOver> {
-  const heirs = await readHeirs(bucket);
-  const { id } = ownerOf(heirs, sourceId);
-  // An heir without a folder has never run, as after a restore that is repeated.
-  if (id !== sourceId && heirs.has(id) && insteadOf?.toLowerCase() !== id)
-    throw new FatalError(
-      "invalid_arguments",
-      `Cannot take over cluster ${sourceId}: cluster ${id} has taken it over, and may still need its packs. Restore that one with --cluster ${id}, or replace both with --instead-of ${id}`,
-    );
-  return { clusters: [...new Set([id, sourceId])], heirs };
-}
-
-/** Tries the writes of a take-over with a record that names no cluster, and removes it. */
-export async function rehearseTakeOver(bucket: Bucket, { clusters }: TakeOver): Promise<void> {
-  const nobody = "0".repeat(32);
-  for (const folder of clusters) {
-    await bucket.put(heirRecordKey(folder, nobody), encodeText(nobody));
-    // A take-over needs no right to delete, and the record alone means nothing.
-    await bucket.delete(heirRecordKey(folder, nobody)).catch(unlessDenied(undefined));
-  }
-}
-
-/** Makes a restored cluster the heir of its source. The source stops writing, and the heir deletes what it does not need. */
-export async function takeOver(bucket: Bucket, plan: TakeOver, heirId: string): Promise<void> {
-  // The source's folder follows the present owner's.
-  const [owner = "", source] = plan.clusters;
-  await recordOnlySource(bucket, plan.heirs, owner);
-  await recordHeir(bucket, owner, heirId);
-  if (source !== undefined) await recordHeir(bucket, source, heirId);
-}
-
-const unlessDenied =
+/** Makes a handler of errors that returns `value` if the credentials lack a right. */
+export const unlessDenied =
   <T>(value: T) =>
   (error: unknown): T => {
     // The commands wrap a refusal.

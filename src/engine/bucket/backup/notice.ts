@@ -2,7 +2,6 @@
 // that original has had time to see the new claim and to contest it. The original's window sets that time, and only the monotonic
 // clock measures it.
 
-import { FEATURE } from "../../../base/model/features.ts";
 import { windowKey } from "../layout.ts";
 import { type Claims, changeClaims, claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
@@ -37,7 +36,7 @@ export class Notice {
   /** The leader's claim must be in the bucket. */
   start(): void {
     const [lead, guard] = [this.#lead, this.#guard];
-    const { replica, settings } = lead.deps;
+    const { settings } = lead.deps;
     const { checkIntervalMs, sweepMs } = rhythmOf(lead.deps, Math.max(0, ...guard.windows));
     // An idle leader looks at every sweep, and may miss one.
     const periodMs = 2 * sweepMs + checkIntervalMs;
@@ -50,8 +49,6 @@ export class Notice {
           await changeClaims(lead, (claims) => this.#afterStep(claims)).catch(unlessPassing);
       }
       this.#isOver = true;
-      // A member of an older version does not record its window when it leads.
-      await lead.until(() => replica.state.featureLevel >= FEATURE.bucketWindows);
       const others = guard.windows.filter((keepMs) => keepMs !== settings.keepMs);
       const keys = others.map((keepMs) => windowKey(lead.clusterId, keepMs));
       await lead.persist("notice", () => guard.deleteAll(keys), { restMs: sweepMs });

@@ -1,7 +1,6 @@
 // How far the upload is, as every node knows it. The leader tells its followers. Each holds its log from there, so that it can
 // continue the backup without a gap if it becomes the leader.
 
-import { FEATURE } from "../../../base/model/features.ts";
 import type { Hold } from "../../log/mod.ts";
 import type { BucketDependencies } from "../dependencies.ts";
 
@@ -32,10 +31,6 @@ export class Progress {
     return (this.#deps.status.fence ?? "unchecked") !== "unchecked";
   }
 
-  get #hasReports(): boolean {
-    return this.#deps.replica.state.featureLevel >= FEATURE.uploadReports;
-  }
-
   /** See `Shipper.lackingMs`; the present if the node has heard nothing. */
   get lackingMs(): number {
     return this.#lackingMs ?? this.#deps.replica.time.now();
@@ -44,7 +39,7 @@ export class Progress {
   /** The entries that wait for their upload. */
   holds(): readonly Hold[] {
     const isLeader = this.#deps.replica.raft.role === "leader";
-    if (isLeader ? this.#isFenced : !this.#hasReports) return [];
+    if (isLeader && this.#isFenced) return [];
     const isExpired = !isLeader && this.#nowMs >= this.#endMs;
     return [{ holder: "bucket", index: this.#shipped && this.#shipped + 1, isExpired }];
   }
@@ -54,7 +49,7 @@ export class Progress {
     const { replica, tuning } = this.#deps;
     const isDue = shipped !== this.#shipped || this.#nowMs >= this.#reportMs;
     this.#note(shipped, lackingMs);
-    if (!isDue || this.#isFenced || !this.#hasReports) return;
+    if (!isDue || this.#isFenced) return;
     this.#reportMs = this.#nowMs + Math.min(REPORT_MS, tuning.checkIntervalMs / 4);
     for (const { nodeId } of replica.membership.members)
       if (nodeId !== replica.self.nodeId)

@@ -23,13 +23,14 @@ import {
   logFolder,
   parseLogKey,
 } from "../layout.ts";
+import { recordOnlySource } from "../legacy.ts";
 import type { Rounds } from "../packs/rounds.ts";
 import { type ListedObject, listAll } from "../port.ts";
 import { type Done, listCheckpoints, type NamedPacks, packsOf } from "./catalog.ts";
 import { readOwnDone } from "./chain.ts";
 import { changeClaims, claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
-import { ownerOf, readHeirs, recordOnlySource } from "./heirs.ts";
+import { ownerOf, readHeirs } from "./heirs.ts";
 import { type Loops, rhythmOf } from "./loops.ts";
 import { judgeBy, listPacks } from "./named-packs.ts";
 import { Notice } from "./notice.ts";

@@ -2,7 +2,6 @@
 // within the window finds its records in a successor, and the log needs no entry. An object is deleted only after one of a later
 // generation is stored, so neither a deposed leader nor a late request can delete the last object of a pack.
 
-import { FEATURE } from "../../../base/model/features.ts";
 import { type PackName, packKey, successorKey } from "../layout.ts";
 import { HEAD_BYTES_MAX, joinPack, type PackHead, parseHead } from "../packs/format.ts";
 import { isDamaged } from "../packs/gets.ts";
@@ -55,8 +54,7 @@ export class Trimmer {
 
   /** Asks for a pass over folders that the cluster owns. */
   want(horizon: Done, folders: readonly string[]): void {
-    if (this.#lead.deps.replica.state.featureLevel >= FEATURE.packSuccessors)
-      this.#wanted = { horizon, folders };
+    this.#wanted = { horizon, folders };
   }
 
   async #pass(): Promise<void> {

@@ -13,7 +13,6 @@
 
 import { succeed } from "../../../base/lib/result.ts";
 import type { ControlCommand } from "../../../base/model/command-codec.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import { packedUpTo, packStored } from "../../../base/model/pack-commands.ts";
 import { Deposed } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
@@ -62,7 +61,7 @@ export class Rounds {
     this.#pace?.tick();
     if (this.#isBusy || settings.localBytes === 0) return;
     if (!replica.isLeading) status.backlogBytes = 0;
-    if (!replica.isLeading || replica.state.featureLevel < FEATURE.packs) return;
+    if (!replica.isLeading) return;
     if (this.#pace === undefined || this.#pace.term.isOver) {
       this.#pace = new Pace(this.#deps);
       this.#writer = undefined;

@@ -1,4 +1,4 @@
-// Fences the transactional producers of a restored log whose ids do not name the log that wrote them (`FEATURE.taggedIds`). A
+// Fences the transactional producers of a restored log whose ids do not name the log that wrote them. A
 // transaction that began after the backup could otherwise commit its second half.
 
 import { decodeText, viewOf } from "../../../base/lib/bytes.ts";

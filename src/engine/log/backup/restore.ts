@@ -6,7 +6,7 @@ import { assert } from "../../../base/lib/assert.ts";
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { aloneAs } from "../../../base/model/cluster.ts";
-import { FEATURE } from "../../../base/model/features.ts";
+import { OLD_LEVEL } from "../../../base/model/legacy.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
 import { compressFile } from "../compression/steps.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
@@ -237,7 +237,7 @@ export class Restore implements BackupVisitor {
     const level = this.#level();
     // The entries after a backup may have raised the level, and a backup that ends early may have files of a later level.
     const format = Math.max(dataFormat(level), head.format);
-    const isCompressed = this.#compressed.size > 0 && level >= FEATURE.compressedFiles;
+    const isCompressed = this.#compressed.size > 0 && level >= OLD_LEVEL.compressedFiles;
     // A sync through this view makes a file plain again.
     if (!isCompressed) for (const name of this.#compressed) PlainFiles.of(this.#files).sync(name);
     const { nodeId, randomId } = this.#options;

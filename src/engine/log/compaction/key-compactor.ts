@@ -53,7 +53,7 @@ interface KeyCompactorOptions {
   readonly holds: LogHolds;
   readonly space: DiskSpace;
   readonly segmentBytes: number;
-  readonly rewriter: { readonly compresses: boolean; readonly isSorted: boolean };
+  readonly rewriter: { readonly compresses: boolean };
   readonly randomSalt: () => number;
 }
 
@@ -275,7 +275,6 @@ export class KeyCompactor {
       spillPieceBytes: tuning.reclaimPieceBytes,
       spare: () => this.#spare,
       compresses: () => this.#options.rewriter.compresses,
-      isSorted: () => this.#options.rewriter.isSorted,
       rounds: this.#rounds,
       shareMin: (file) =>
         isReleased(file, holds.releasedIndex(true))

@@ -77,7 +77,6 @@ export interface PassOptions {
   readonly spare: () => DiskBytes;
   /** Whether new archives are compressed, and whether their entries have many chunks. */
   readonly compresses: () => boolean;
-  readonly isSorted: () => boolean;
   /** How often the last pass has filtered its files. */
   readonly rounds: number;
   /** The share of a file that its rewrite must free. */
@@ -295,11 +294,7 @@ export class KeyPass {
       removed += filtered.removed;
       isForced ||= filtered.isForced;
     }
-    const others = liveSizeOf(
-      file,
-      (key) => (partitions.has(key) ? Infinity : floorOf(key)),
-      this.#options.isSorted(),
-    );
+    const others = liveSizeOf(file, (key) => (partitions.has(key) ? Infinity : floorOf(key)));
     if (!isForced && !this.#isWorthIt(file, remains, others)) return;
     const { chunks, readBytes } = this.#select(file, floorsOf(false));
     const spec = this.#specFor(pieces.flatMap(({ keys }) => keys));

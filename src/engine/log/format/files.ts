@@ -1,6 +1,6 @@
 // Names of the files in a data directory, and the version of their format.
 
-import { FEATURE } from "../../../base/model/features.ts";
+import { OLD_LEVEL } from "../../../base/model/legacy.ts";
 
 /** Version of the format of all files in the data directory. The program refuses other versions with a message. */
 export const FORMAT_VERSION = 3;
@@ -21,7 +21,7 @@ export const SORTED_FORMAT = 7;
 
 /** Returns the format version to write into a data directory or a backup, given the feature level of its log. */
 export function dataFormat(featureLevel: number): number {
-  if (featureLevel >= FEATURE.sortedArchives) return SORTED_FORMAT;
+  if (featureLevel >= OLD_LEVEL.sortedArchives) return SORTED_FORMAT;
   return featureLevel === 0 ? FORMAT_VERSION : LEVELED_FORMAT;
 }
 

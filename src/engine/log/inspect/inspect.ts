@@ -414,8 +414,4 @@ const shareIn = (
   validBytes: number,
   floorOf: (key: number) => number,
 ): LiveSize =>
-  liveSizeOf(
-    openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index),
-    floorOf,
-    true,
-  );
+  liveSizeOf(openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index), floorOf);

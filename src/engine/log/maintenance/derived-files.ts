@@ -8,7 +8,8 @@ import { DiskBytes } from "../disk-bytes.ts";
 import { fileName } from "../format/files.ts";
 import { IndexFile } from "../format/index-file.ts";
 import type { DeriveJob, Rederived, RederiveJob } from "../jobs.ts";
-import { isPlaceholder, type LiveSegment, sealedOf } from "../live-segment.ts";
+import { isPlaceholder } from "../legacy.ts";
+import { type LiveSegment, sealedOf } from "../live-segment.ts";
 import type { LogDependencies } from "../reclaim/rewriter.ts";
 import type { Report } from "../recovery/files.ts";
 

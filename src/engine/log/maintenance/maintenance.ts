@@ -67,9 +67,9 @@ export interface LogLimits extends Partial<LogTuning> {
   readonly tailBytes: number;
   /** The most that one buffer or cache may take now. */
   readonly bufferBytes?: () => number;
-  /** Whether sealed files are compressed, once the feature level allows it. Compressed files are read in any case. */
+  /** Whether sealed files are compressed. Compressed files are read in any case. */
   readonly compresses?: boolean;
-  /** Whether scattered segments become archives, once the feature level allows it. */
+  /** Whether scattered segments become archives. */
   readonly sorts?: boolean;
 }
 
@@ -159,11 +159,13 @@ export class Maintenance {
     this.spare = new Spare({ ...deps, randomSalt, isFreeing }, recovered.spare);
     const rewriter = new Rewriter(deps);
     this.rewriter = rewriter;
+    rewriter.compresses = options.limits.compresses === true;
     this.format = new FormatOwner(meta, jobs, (next) => rewriter.stamped(next));
     // A new format may keep a copy of the Raft state, which only a write of that state makes.
     this.format.onRaised = () => this.savedState.nameManifest(() => undefined);
     this.keys = new KeyCompactor({ ...deps, rewriter, randomSalt });
     this.reclaimer = new Reclaimer({ ...deps, rewriter, keys: this.keys });
+    this.reclaimer.sorter.isOn = options.limits.sorts === true;
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...deps, rewriter, isSparse });
     this.#deadKeys = new DeadKeys(deps);
@@ -256,20 +258,14 @@ export class Maintenance {
     };
   }
 
-  /** Tells which forms of files the feature level allows. */
-  allow({
-    compressed,
-    sorted,
-    inTime,
-  }: Readonly<Record<"compressed" | "sorted" | "inTime", boolean>>): void {
-    this.rewriter.compresses = compressed && this.#limits.compresses === true;
-    this.rewriter.isSorted = sorted;
-    this.rewriter.mayKeepTime = inTime;
-    this.reclaimer.sorter.isOn = sorted && this.#limits.sorts === true;
-  }
-
   /** Takes the next steps that free disk space. On a short disk one task runs at a time, the one that frees most. */
-  reclaim(nowMs: number, floors: Floors, writtenBytes: number, readBytes: number): void {
+  reclaim(
+    nowMs: number,
+    floors: Floors,
+    writtenBytes: number,
+    readBytes: number,
+    mayRewrite: boolean,
+  ): void {
     const { compressor, reclaimer } = this;
     const { isShort } = this.space;
     this.derived.step(nowMs);
@@ -278,7 +274,7 @@ export class Maintenance {
       : compressor.runner.isBusy
         ? new DiskBytes(Infinity)
         : compressor.gain();
-    reclaimer.step(nowMs, floors, rival);
+    if (mayRewrite) reclaimer.step(nowMs, floors, rival);
     compressor.step(nowMs, writtenBytes, readBytes, !isShort || !reclaimer.runner.isBusy);
   }
 

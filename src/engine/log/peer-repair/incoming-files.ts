@@ -3,7 +3,7 @@
 
 import { assert } from "../../../base/lib/assert.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
-import { compressFile, type Steps } from "../compression/steps.ts";
+import type { Steps } from "../compression/steps.ts";
 import type { FileError, Files } from "../disk.ts";
 import { compressedName } from "../format/compressed.ts";
 import { FILE_KINDS, fileName, parseFileName } from "../format/files.ts";
@@ -11,8 +11,8 @@ import { encodeManifest, endOf, type Manifest } from "../format/manifest.ts";
 import { MANIFEST_FILE } from "../format/metadata.ts";
 import { CHAIN_START } from "../format/segment.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
+import { withoutGap } from "../legacy.ts";
 import type { IndexPages } from "../read/index-pages.ts";
-import { withoutGap } from "../recovery/files.ts";
 import { raiseFormat } from "../recovery/identity.ts";
 import { replaceFile } from "../run-job.ts";
 import {
@@ -147,8 +147,8 @@ export class IncomingFiles {
   }
 
   /** Syncs and verifies a complete file, and writes its index and its file of state changes. */
-  verifyFile(file: number, done: (error: FileError | undefined) => void, compresses = false): void {
-    const steps = this.#completion(file, compresses);
+  verifyFile(file: number, done: (error: FileError | undefined) => void): void {
+    const steps = this.#completion(file);
     const resume = (error?: FileError, result?: JobResult): void => {
       if (this.#isOver) return;
       const job = error === undefined ? steps.next(result).value : undefined;
@@ -158,18 +158,15 @@ export class IncomingFiles {
     resume();
   }
 
-  *#completion(file: number, compresses: boolean): Steps {
+  *#completion(file: number): Steps {
     const [name, transfer] = [this.nameOf(file), this.#transfer];
-    const { kind, bytes = 0 } = this.files[file] ?? {};
+    const { kind } = this.files[file] ?? {};
     yield { kind: "sync_file", name: this.#sentName(file) };
     yield this.#verifyJob(file);
     if ((this.offer.segments[file]?.lastIndex ?? Infinity) <= (this.offer.base?.lastIndex ?? -1))
       yield { kind: "remove_files", names: [fileName(this.#sequences[file] ?? 0, "delta")] };
-    if (transfer !== undefined && kind !== "base") {
-      const [check, temporary] = [transfer.formatSteps(), `${name}.tmp`];
-      if (this.#sentName(file) !== name) yield* check;
-      else if (compresses) yield* compressFile(name, bytes, transfer.tuning, { check, temporary });
-    }
+    if (transfer !== undefined && kind !== "base" && this.#sentName(file) !== name)
+      yield* transfer.formatSteps();
     this.#verified.add(file);
   }
 

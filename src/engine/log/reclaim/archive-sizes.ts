@@ -27,10 +27,9 @@ interface Dependencies {
   readonly tuning: LogTuning;
 }
 
-/** What the settings and the feature level allow at the moment. */
+/** What the settings allow. */
 interface AllowedForms {
   readonly compresses: boolean;
-  readonly mayKeepTime: boolean;
 }
 
 /** The size estimates of one log's rewriter. */
@@ -44,14 +43,11 @@ export class ArchiveSizes {
   }
 
   /** What an archive by partition may take with its index. Undefined: without compression, the order does not matter. */
-  limitOf(choice: Choice, purpose: Purpose): DiskBytes | undefined {
+  limitOf(choice: Choice): DiskBytes | undefined {
     const { olds } = choice;
     if (!this.#forms.compresses && !olds.some(({ isCompressed }) => isCompressed)) return undefined;
-    // Without the other order, an erasure must still happen, and a reclaim that frees little is better than none.
-    if (!this.#forms.mayKeepTime && purpose === "purge") return undefined;
     const [present, inTime] = [DiskBytes.sum(olds.map(diskBytesOf)), this.#sizeInTime(choice)];
-    const isBetter = inTime.isBelow(present) && (this.#forms.mayKeepTime || purpose === "sort");
-    return (isBetter ? inTime : present)
+    return (inTime.isBelow(present) ? inTime : present)
       .plus(this.indexesOf(olds))
       .times(this.#deps.tuning.sortGrowthMax);
   }

@@ -29,15 +29,11 @@ export interface LiveSize {
   readonly strayChunks: number;
 }
 
-/** Computes the size of the live records in one segment or archive. @param isSorted Whether a new archive has sorted entries. */
-export function liveSizeOf(
-  segment: LiveSegment,
-  floorOf: Floors["floorOf"],
-  isSorted: boolean,
-): LiveSize {
+/** Computes the size of the live records in one segment or archive. */
+export function liveSizeOf(segment: LiveSegment, floorOf: Floors["floorOf"]): LiveSize {
   const sum = newSum();
   for (const range of segment.index.ranges()) addRange(sum, segment, range, floorOf);
-  return shareFrom(sum, segment, isSorted);
+  return shareFrom(sum, segment);
 }
 
 /** The dead share from which a file is rewritten. The shorter the disk, the less a rewrite must free. */
@@ -83,10 +79,10 @@ function addRange(
  * In a sorted entry a chunk takes less than anywhere else. It still counts as in its present file, so that only deleted records
  * and other commands make a file worth a rewrite that costs others their entries.
  */
-function shareFrom(sum: Sum, { position }: LiveSegment, isSorted: boolean): LiveSize {
+function shareFrom(sum: Sum, { position }: LiveSegment): LiveSize {
   const { liveBytes, chunks, allBytes, allChunks } = sum;
   const present = (position - SEGMENT_DATA_START - allBytes) / Math.max(1, allChunks);
-  const chunkBytes = Math.min(KEPT_OVERHEAD_BYTES, isSorted ? present : Infinity);
+  const chunkBytes = Math.min(KEPT_OVERHEAD_BYTES, present);
   const keptBytes =
     chunks === 0 ? 0 : SEGMENT_DATA_START + liveBytes + Math.round(chunks * chunkBytes);
   return { liveBytes, keptBytes, chunkBytes, strayChunks: chunks - sum.chunksMax };
@@ -121,7 +117,7 @@ export class LiveSizes {
    * Continues computing the live size of each segment. Returns true if all sizes are known, as of the start of the computation.
    * @param seen A text that changes whenever the segments or the start offsets change.
    */
-  step(segments: readonly LiveSegment[], seen: string, floors: Floors, isSorted: boolean): boolean {
+  step(segments: readonly LiveSegment[], seen: string, floors: Floors): boolean {
     if (this.#pending.length === 0) {
       if (this.#seen === seen) return true;
       this.#seen = seen;
@@ -134,7 +130,7 @@ export class LiveSizes {
       this.#ranges ??= segment.index.ranges()[Symbol.iterator]();
       const next = this.#ranges.next();
       if (next.done === true) {
-        this.#known.set(segment, shareFrom(this.#sum, segment, isSorted));
+        this.#known.set(segment, shareFrom(this.#sum, segment));
         this.#sum = newSum();
         this.#ranges = undefined;
         this.#pending.shift();

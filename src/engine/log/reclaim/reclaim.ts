@@ -32,7 +32,7 @@ import { READ_COST, type Task, TaskRunner } from "../maintenance/task-runner.ts"
 import type { Purpose } from "./archive-sizes.ts";
 import { deadShareMin, type Floors, LiveSizes, liveSizeOf } from "./live-size.ts";
 import { Purge } from "./purge.ts";
-import { type LogDependencies, Outgrown, type Rewriter } from "./rewriter.ts";
+import type { LogDependencies, Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
 
 interface ReclaimOptions extends LogDependencies {
@@ -60,8 +60,6 @@ export class Reclaimer {
   readonly runner: TaskRunner;
   readonly #options: ReclaimOptions;
   readonly #liveSizes: LiveSizes;
-  /** The live bytes of a file when reclaiming last enlarged it. */
-  readonly #triedBytes = new WeakMap<LiveSegment, number>();
   /** A pass of compaction by key. It takes turns with other tasks, file by file. */
   #pass: KeySteps | undefined;
   #passMs = Number.NEGATIVE_INFINITY;
@@ -101,29 +99,21 @@ export class Reclaimer {
     return isAsked || this.runner.isBusy || this.#pass !== undefined || this.#liveSizes.isCounting;
   }
 
-  /** Whether at most half of a file is live, and a rewrite may be tried. */
+  /** Whether at most half of a file is live. */
   isSparse(file: LiveSegment): boolean {
     const { keptBytes } = this.#liveSizes.of(file);
-    return 2 * keptBytes <= file.position && this.#mayTry(file, keptBytes);
-  }
-
-  /** Below feature level 8, a file that has grown is tried again only after a further deletion. */
-  #mayTry(file: LiveSegment, keptBytes?: number): boolean {
-    if (!this.#options.rewriter.wouldGrow(file)) return true;
-    const kept = keptBytes ?? this.#liveSizes.of(file).keptBytes;
-    return kept === 0 || kept < (this.#triedBytes.get(file) ?? Infinity);
+    return 2 * keptBytes <= file.position;
   }
 
   /** A file's expected sizes after reclaiming with these start offsets, if nothing retains it. */
   resting(file: LiveSegment, floorOf: Floors["floorOf"]): Sizes {
-    const { keptBytes } = liveSizeOf(file, floorOf, this.#options.rewriter.isSorted);
+    const { keptBytes } = liveSizeOf(file, floorOf);
     const plainBytes = this.#isWorthIt(file, keptBytes) ? keptBytes : file.position;
     return { plainBytes, disk: diskBytesOf(file).times(plainBytes / file.position) };
   }
 
   #isWorthIt(file: LiveSegment, keptBytes = this.#liveSizes.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
-    if (!this.#mayTry(file, keptBytes)) return false;
     const deadBytes = file.position - keptBytes;
     // On a full disk, assume the best case: the deleted records are the ones that did not compress.
     const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
@@ -175,8 +165,8 @@ export class Reclaimer {
   #check(floors: Floors, rival: DiskBytes): void {
     const { holds, manifest, rewriter, segments, space, tuning } = this.#options;
     const sealed = segments.all().filter((file) => file.isDerived);
-    const files = `${segments.generation} ${sealed.length} ${sealed.at(-1)?.sequence} ${floors.version} ${rewriter.isSorted}`;
-    if (!this.#liveSizes.step(sealed, files, floors, rewriter.isSorted)) return;
+    const files = `${segments.generation} ${sealed.length} ${sealed.at(-1)?.sequence} ${floors.version}`;
+    if (!this.#liveSizes.step(sealed, files, floors)) return;
     const unneededIndex = holds.releasedIndex(true);
     const spareIndex = Math.max(holds.spareIndex(), space.isFull ? unneededIndex : 0);
     const free = sealed.filter(
@@ -226,11 +216,10 @@ export class Reclaimer {
         // An index that is not derived again yet may be that of a placeholder, whose entries say nothing.
         file.index instanceof IndexFile &&
         this.#liveSizes.of(file).keptBytes === 0 &&
-        liveSizeOf(file, floors.floorOf, false).keptBytes === 0,
+        liveSizeOf(file, floors.floorOf).keptBytes === 0,
     );
     if (dead.length > 0) return this.#drop(dead);
-    const mayRewrite = (file: LiveSegment): boolean =>
-      rewriter.mayRewrite(file, this.#nowMs) && this.#mayTry(file);
+    const mayRewrite = (file: LiveSegment): boolean => rewriter.mayRewrite(file, this.#nowMs);
     const ready = waiting.filter(mayRewrite);
     let olds: readonly LiveSegment[] | undefined;
     if (space.isShort) {
@@ -269,8 +258,7 @@ export class Reclaimer {
         keptBytes += this.#liveSizes.of(file).keptBytes;
         const isAlike = rewriter.compresses || !file.isCompressed === !first.isCompressed;
         const fits = run.length < countMax && keptBytes <= segmentBytes;
-        const mayJoin = !rewriter.wouldGrow(first) && !rewriter.wouldGrow(file);
-        if (file !== first && !(file === all[at + run.length] && isAlike && fits && mayJoin)) break;
+        if (file !== first && !(file === all[at + run.length] && isAlike && fits)) break;
         run.push(file);
       }
       yield run;
@@ -285,15 +273,12 @@ export class Reclaimer {
   *#rewrite(olds: readonly LiveSegment[], { floorOf }: Floors, purpose: Purpose): Task {
     const { rewriter } = this.#options;
     const onPurged = this.purge.noting();
-    const [only] = olds.length === 1 && purpose === "reclaim" ? olds : [];
-    const keptBytes = only ? this.#liveSizes.of(only).keptBytes : 0;
     try {
       const archive = yield* rewriter.keepLive(olds, floorOf, purpose);
       this.runner.allowance -= (archive?.position ?? 0) * READ_COST;
       if (purpose === "purge" && archive !== undefined) onPurged(archive);
       if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
-      if (only && error instanceof Outgrown) this.#triedBytes.set(only, keptBytes);
       rewriter.failed(error, olds, this.#nowMs);
     }
   }

@@ -14,7 +14,7 @@
 //
 // Records are ordered by partition. That can compress worse than the order of time, so with
 // compression `archive-sizes.ts` bounds the archive's size. If it exceeds the limit (`Outgrown`) or lacks
-// space, a second attempt keeps the order of time, provided that the feature level allows it.
+// space, a second attempt keeps the order of time.
 //
 // A start removes all `incoming` files, so a crash leaves either the old files or the archive.
 // `compress` is the special case that keeps a file's records and positions, and needs no manifest.
@@ -64,7 +64,7 @@ export interface LogDependencies {
 }
 
 /** Ordered by partition, records take clearly more disk space than before. */
-export class Outgrown extends NoSpace {}
+class Outgrown extends NoSpace {}
 
 /** Rewrites the files of one log. */
 export class Rewriter {
@@ -74,10 +74,6 @@ export class Rewriter {
   onFailed: (message: string) => void = () => undefined;
   /** Whether plain files may become compressed ones. */
   compresses = false;
-  /** Whether new archives have sorted entries. */
-  isSorted = false;
-  /** Whether archives may keep records in the order of time. */
-  mayKeepTime = false;
   /** Memory of the window of a new archive, or of the sources that are kept decompressed. */
   memoryBytes = 0;
   /** The last entry that can have influenced the choice of records. */
@@ -91,8 +87,6 @@ export class Rewriter {
   #savedFormat: number;
   /** The files whose last rewrite has failed: when the next may begin, and after how many failures. */
   #backoffs = new WeakMap<LiveSegment, { readonly untilMs: number; readonly failures: number }>();
-  /** The files that have outgrown their limit while the feature level allowed no other order. */
-  #grown = new WeakSet<LiveSegment>();
 
   constructor(deps: LogDependencies) {
     this.#deps = deps;
@@ -138,15 +132,9 @@ export class Rewriter {
     return !this.#deps.space.isShort || !this.#deps.jobs.isPinned(nameOf(file));
   }
 
-  /** Whether a rewrite has enlarged a file, and the feature level allows no other order. */
-  wouldGrow(file: LiveSegment): boolean {
-    return !this.mayKeepTime && this.#grown.has(file);
-  }
-
   /** Lets the files that have failed be tried again at once. */
   wake(): void {
     this.#backoffs = new WeakMap();
-    this.#grown = new WeakSet();
   }
 
   /** Handles the exception of a task: its files are retried with exponential backoff. Throws if the node must stop. */
@@ -219,7 +207,7 @@ export class Rewriter {
   /** The form of an archive that replaces adjacent files. */
   formFor([first]: readonly LiveSegment[]): ArchiveForm {
     const { archiveEntryBytes: entryBytes } = this.#deps.tuning;
-    return { isSorted: this.isSorted, entryBytes, firstIndex: first?.firstIndex ?? 0 };
+    return { isSorted: true, entryBytes, firstIndex: first?.firstIndex ?? 0 };
   }
 
   /** Replaces adjacent files by an archive of their live records. Returns it, if there are any. Throws `FileError`. */
@@ -265,12 +253,11 @@ export class Rewriter {
   ): Task<LiveSegment | undefined> {
     const form = this.formFor(olds);
     const choice = { olds, form, contents: yield* contentsIn(form) };
-    const limit = this.#sizes.limitOf(choice, purpose);
+    const limit = this.#sizes.limitOf(choice);
     try {
       return yield* this.#attempt(choice, purpose, limit);
     } catch (error) {
-      if (error instanceof Outgrown) for (const old of olds) this.#grown.add(old);
-      if (!(error instanceof NoSpace && limit !== undefined && this.mayKeepTime)) throw error;
+      if (!(error instanceof NoSpace && limit !== undefined)) throw error;
     }
     const inTime = { ...this.formFor(olds), isInTime: true };
     return yield* this.#attempt(
@@ -319,12 +306,10 @@ export class Rewriter {
       tuning,
     } = this.#deps;
     const { olds, form, contents } = choice;
-    const lead = form.isSorted ? encodeLead(form.firstIndex, form.isInTime) : new Uint8Array(0);
+    const lead = encodeLead(form.firstIndex, form.isInTime);
     const validBytes = SEGMENT_DATA_START + lead.length + contents.bytes;
     // A page of many partitions takes a few records from a block of each.
-    const blockBytes = Math.ceil(
-      tuning.compressBlockBytes / (form.isSorted && !form.isInTime ? 2 : 1),
-    );
+    const blockBytes = Math.ceil(tuning.compressBlockBytes / (form.isInTime ? 1 : 2));
     const layout = { plainBytes: validBytes, blockBytes };
     const compressed = yield* this.#sizes.compressedSize(choice, layout);
     let stored = new DiskBytes(validBytes);
@@ -333,7 +318,7 @@ export class Rewriter {
       manifest.change(({ incoming }) => ({ incoming: [...incoming, sequence] }), then);
     const name = fileName(sequence, "archive");
     const head = Buffer.concat([encodeArchiveHeader(sequence, validBytes, clusterId), lead]);
-    if (form.isSorted) yield* this.formatSteps(SORTED_FORMAT);
+    yield* this.formatSteps(SORTED_FORMAT);
     if (compressed === undefined) yield* writePlain(name, head, contents.pieces, grant);
     else {
       yield* this.formatSteps();

@@ -15,7 +15,7 @@ interface SorterOptions extends LogDependencies {
 export class Sorter {
   /** The segments that were sorted since startup, and the plain bytes of those that waited at the last check. */
   readonly probe = { segments: 0, scatteredBytes: 0 };
-  /** Whether the settings and the feature level allow it. */
+  /** Whether the settings allow it. */
   isOn = false;
   /** The time of the log's clock. */
   logMs: () => number = () => 0;
@@ -32,9 +32,7 @@ export class Sorter {
   next(nowMs: number): LiveSegment | "base" | undefined {
     const { manifest, rewriter, segments, space, tuning } = this.#options;
     if (nowMs < this.#nextCheckMs) return undefined;
-    const scattered = segments
-      .all()
-      .filter((file) => this.#isScattered(file) && !rewriter.wouldGrow(file));
+    const scattered = segments.all().filter((file) => this.#isScattered(file));
     this.probe.scatteredBytes = scattered.reduce((sum, { position }) => sum + position, 0);
     const index = this.isOn && !space.isShort && scattered.length > 0 ? this.#freeIndex() : 0;
     const due = scattered.filter(

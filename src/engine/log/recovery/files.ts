@@ -13,7 +13,6 @@ import {
   endOf,
   type Manifest,
   type SealedSegment,
-  unbrokenTo,
 } from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
 import { GrowingIndex } from "../format/offset-index.ts";
@@ -154,18 +153,6 @@ export function useCopy(files: Files, { sequence }: BaseFile): void {
   files.sync(fileName(sequence, "copy"));
   files.rename(fileName(sequence, "copy"), fileName(sequence, "base"));
   files.syncDirectory();
-}
-
-/**
- * Version 0.3.0 could write an earlier compaction point back, so that reclaimed entries seem to be missing. The base has
- * their state and the archives have their records, so the end of the base is a valid compaction point.
- * Returns `manifest` itself if it has no such gap.
- */
-export function withoutGap(files: Files, manifest: Manifest): Manifest {
-  const { base } = manifest;
-  if (base === null || unbrokenTo(manifest) >= base.lastIndex) return manifest;
-  const { header } = new StateFileReader(files, fileName(base.sequence, "base"), corrupt);
-  return { ...manifest, compacted: header.chain };
 }
 
 /** Passes every item of a full or incremental state snapshot to the callback `fold`. */

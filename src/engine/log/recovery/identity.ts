@@ -3,7 +3,7 @@
 
 import { assert } from "../../../base/lib/assert.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { aloneAs, type Membership, NO_JOINT_FIELDS } from "../../../base/model/cluster.ts";
+import { aloneAs, type Membership } from "../../../base/model/cluster.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { unusable } from "../format/damage.ts";
 import {
@@ -58,7 +58,6 @@ export interface Identity {
 const NO_MEMBERS: Membership = {
   epoch: 0,
   voters: [],
-  ...NO_JOINT_FIELDS,
   learners: [],
   members: [],
 };

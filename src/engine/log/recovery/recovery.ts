@@ -56,10 +56,10 @@ import {
 import { type EntryVisitor, findMarks, isZeroFrom, scanSegment } from "../format/segment-scan.ts";
 import { mendSmallFiles, replaceFile, writeSlot } from "../format/small-files.ts";
 import { checkSizes, findUnsealed, missingFiles } from "../format/unsealed.ts";
+import { isPlaceholder, withoutGap } from "../legacy.ts";
 import {
   chainBefore,
   freshSegment,
-  isPlaceholder,
   type LiveSegment,
   newSegmentHeader,
   noteEntry,
@@ -76,7 +76,6 @@ import {
   type Report,
   recoverArchive,
   useCopy,
-  withoutGap,
   writeAgain,
 } from "./files.ts";
 import { type Identity, removeLeftovers } from "./identity.ts";

@@ -2,7 +2,7 @@
 // was. That manifest also notes the rest of the work, which the next repair finishes after an interruption.
 
 import { aloneAs } from "../../../base/model/cluster.ts";
-import { FEATURE } from "../../../base/model/features.ts";
+import { OLD_LEVEL } from "../../../base/model/legacy.ts";
 import { type EntryPart, entriesOf, fencesIn } from "../backup/fences.ts";
 import { LaterSegment } from "../backup/later-segment.ts";
 import type { PlainFiles } from "../compression/plain-files.ts";
@@ -168,7 +168,7 @@ export class Rebuild {
     const [files, sequence, { clusterId }] = [this.#files, this.#next++, this.#metadata.meta];
     // A segment without entries lies before the one that has its first index.
     const [firstIndex, { lastIndex }] = [Math.min(file.firstIndex, file.lastIndex), file];
-    const isSorted = level >= FEATURE.sortedArchives;
+    const isSorted = level >= OLD_LEVEL.sortedArchives;
     const form = {
       isSorted,
       entryBytes: LOG_TUNING.archiveEntryBytes,

@@ -30,7 +30,8 @@ import {
 } from "../format/segment.ts";
 import { type EntryVisitor, findMarks, scanSegment } from "../format/segment-scan.ts";
 import { isHeaderOf } from "../format/unsealed.ts";
-import { foldFile, withoutGap } from "../recovery/files.ts";
+import { withoutGap } from "../legacy.ts";
+import { foldFile } from "../recovery/files.ts";
 import { isForeign, refuseMixed } from "../recovery/own-folder.ts";
 import { intactBase, isWhole } from "../state/state-file.ts";
 import { cannotRepair, type Metadata } from "./damaged-metadata.ts";

@@ -3,7 +3,7 @@
 // It asks for no file that the disk has no room for.
 
 import {
-  type DiskBytes,
+  DiskBytes,
   type FileError,
   fragmentChecksum,
   type IncomingFiles,
@@ -12,7 +12,6 @@ import {
 import { type ListFragment, parseSnapshotManifest } from "../peer-codec.ts";
 import { type FragmentHead, listOf, PIECE_BYTES, type TransferOptions } from "./file-transfer.ts";
 import type { Shortage } from "./shortage.ts";
-import { needsOf } from "./snapshot-needs.ts";
 
 /** Dependencies of the follower's side of a snapshot transfer. */
 interface ReceiveOptions extends TransferOptions {
@@ -73,7 +72,6 @@ export class FileReceiver {
   #receiving: Receiving | undefined;
   /** The files of the newest transfer, also after it has failed. */
   #incoming: IncomingFiles | undefined;
-  #hasRefused = false;
 
   constructor(options: ReceiveOptions) {
     this.#options = options;
@@ -136,18 +134,14 @@ export class FileReceiver {
       return;
     }
     const offer = parseSnapshotManifest(listing.text);
-    if (offer?.index === index && listOf(offer).id === list) this.listed(from, offer);
+    if (offer?.index === index && listOf(offer).id === list) this.#listed(receiving, offer, list);
     else this.#fail(receiving, "its list of files is not valid");
   }
 
   /** Handles the whole list of the snapshot's files. */
-  listed(from: string, offer: SnapshotManifest): void {
+  #listed(receiving: Receiving, offer: SnapshotManifest, list: number): void {
     const { incarnationOf, log, logger, nowMs } = this.#options;
-    const receiving = this.#receiving;
-    if (receiving?.from !== from || receiving.index !== offer.index) return;
-    const list = listOf(offer).id;
-    receiving.isUnsure = false;
-    if (receiving.fetching?.list === list || hasArrived(receiving)) return;
+    const { from } = receiving;
     const origin = { source: `${from} ${incarnationOf(from)}`, earlier: this.#incoming };
     const incoming = log.receive(offer, origin, () => {
       if (this.#receiving?.fetching?.incoming === incoming) this.#ask(receiving);
@@ -205,33 +199,31 @@ export class FileReceiver {
     complete(incoming);
   }
 
-  /** Whether the next file may be requested. Files that fit only once they are compressed here come one at a time. */
+  /** Whether files may be requested. Ends the transfer if they do not fit. */
   #mayBegin(receiving: Receiving, fetching: Fetching): boolean {
     if (fetching.hasRoom) return true;
-    if (fetching.awaited.size + fetching.writing + fetching.verifying > 0) return false;
-    const { free, asSent, atLeast, expected } = this.#needsOf(fetching);
-    fetching.hasRoom = !free.isBelow(asSent);
-    if (fetching.hasRoom || !free.isBelow(atLeast)) return true;
-    this.#refuse(receiving, fetching, expected.minus(free));
-    return false;
+    const { free, needed } = this.#needsOf(fetching);
+    fetching.hasRoom = !free.isBelow(needed);
+    if (!fetching.hasRoom) this.#refuse(receiving, fetching, needed.minus(free));
+    return fetching.hasRoom;
   }
 
-  #needsOf({ incoming }: Fetching): ReturnType<typeof needsOf> {
-    return needsOf(incoming, this.#options, this.#compresses(incoming));
-  }
-
-  /** A sender of 0.4.0 sends plain files, although it may store them compressed. */
-  #compresses({ offer }: IncomingFiles): boolean {
-    return offer.stored === undefined && this.#options.log.rewriter.compresses;
+  /** The room that the transfer may use, and what the files need that have yet to come. */
+  #needsOf({ incoming }: Fetching): { readonly free: DiskBytes; readonly needed: DiskBytes } {
+    const { disk, log } = this.#options;
+    const margin = log.space.margin(incoming.files.length + log.segments.all().length);
+    const free = new DiskBytes(disk.files.freeBytes()).minus(log.space.owed).minus(margin);
+    const sizes = incoming.files.map(({ bytes }, file) => {
+      const [, tableBytes = 0] = incoming.offer.stored?.[file] ?? [];
+      return new DiskBytes(incoming.isVerified(file) ? 0 : bytes + tableBytes);
+    });
+    return { free, needed: DiskBytes.sum(sizes) };
   }
 
   /** Ends a transfer for lack of room. The leader sends entries if it has them, and otherwise repeats its offer. */
   #refuse({ from, index }: Receiving, { incoming }: Fetching, lacking: DiskBytes): void {
     incoming.discard(true);
-    // The first offer can arrive before this node has met all members, and so knows that it may compress.
-    const isSure = incoming.offer.stored !== undefined || this.#compresses(incoming);
-    if (isSure || this.#hasRefused) this.#options.shortage.refused(incoming.offer, lacking);
-    this.#hasRefused = true;
+    this.#options.shortage.refused(incoming.offer, lacking);
     this.#options.sendControl(from, { kind: "filesEnded", index, isInstalled: false });
     this.#receiving = undefined;
   }
@@ -239,7 +231,7 @@ export class FileReceiver {
   #diskFailed(receiving: Receiving, fetching: Fetching, error: FileError): void {
     if (error.kind === "no_space") {
       // A quota can refuse writes although the file system has room.
-      this.#refuse(receiving, fetching, this.#needsOf(fetching).expected);
+      this.#refuse(receiving, fetching, this.#needsOf(fetching).needed);
       return;
     }
     this.#discard();
@@ -288,7 +280,7 @@ export class FileReceiver {
         this.#fail(receiving, error.message, incoming.files[file]?.name);
       else this.#diskFailed(receiving, fetching, error);
     };
-    incoming.verifyFile(file, verified, this.#compresses(incoming));
+    incoming.verifyFile(file, verified);
   }
 
   /** Declines the received snapshot: this node has got the same log entries, or more, in another way. */

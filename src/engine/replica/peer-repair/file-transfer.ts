@@ -4,7 +4,6 @@
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import type { Logger } from "../../../base/lib/logger.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import {
   type DiskFile,
   FileError,
@@ -54,8 +53,6 @@ interface SendOptions extends TransferOptions {
   readonly sendFragment: (to: string, piece: FragmentHead, bytes: Uint8Array) => boolean;
   /** Sends a list of files behind the pieces that were sent before, so that none of them is taken for a piece of its files. */
   readonly sendList: (to: string, message: ControlMessage) => void;
-  /** The highest feature level that both this node and a peer know. */
-  readonly sharedLevel: (nodeId: string) => number;
 }
 
 type SnapshotFile = ReturnType<typeof filesOf>[number];
@@ -89,8 +86,6 @@ export class FileSender {
   readonly #failedMs = new Map<string, number>();
   /** By follower: when the leader last decided against sending a snapshot, because it was much larger than the log entries the follower lacks. */
   readonly #tooMuchMs = new Map<string, number>();
-  /** By follower of version 0.3.0: the files that it has fetched. It verifies them only then, and does not say which one it rejects. */
-  readonly #fetched = new Map<string, readonly SnapshotFile[]>();
   /** Sequence numbers, with which file names begin, of the files that a follower was last unable to use. */
   #rejected: readonly number[] = [];
   readonly #pieces: Uint8Array[] = [];
@@ -144,12 +139,9 @@ export class FileSender {
       return undefined;
     }
     this.end(to);
-    this.#begin(to, this.#takesStored(to) ? this.#asStored(offer) : offer);
-    return offer;
-  }
-
-  #takesStored(to: string): boolean {
-    return this.#options.sharedLevel(to) >= FEATURE.storedTransfers;
+    const stored = this.#asStored(offer);
+    this.#begin(to, stored);
+    return stored;
   }
 
   /** A file that is compressed later still travels plain. */
@@ -189,19 +181,10 @@ export class FileSender {
 
   /** Handles a follower's request for the list of files in the offered snapshot, from `position` of its text on. */
   list(to: string, index: number, position: number): void {
-    const { nowMs, sendList, sharedLevel, tuning } = this.#options;
+    const { nowMs, sendList, tuning } = this.#options;
     const sending = this.#sending.get(to);
     if (sending?.offer.index !== index) return;
     sending.lastMs = nowMs();
-    // The follower has returned to an older version since the offer.
-    if (sending.offer.stored !== undefined && !this.#takesStored(to)) {
-      sending.isOutdated = true;
-      return;
-    }
-    if (sharedLevel(to) < FEATURE.listPieces) {
-      sendList(to, { kind: "files", offer: sending.offer });
-      return;
-    }
     const { id: list, text: whole } = sending.list;
     const text = whole.slice(position, position + tuning.listPieceBytes);
     sendList(to, { kind: "listPiece", index, list, position, length: whole.length, text });
@@ -214,7 +197,7 @@ export class FileSender {
     const sending = this.#sending.get(to);
     if (sending?.offer.index !== transfer) return;
     // The follower means a file of an earlier snapshot up to the same index.
-    if (list !== undefined && list !== sending.list.id) {
+    if (list !== sending.list.id) {
       this.list(to, transfer, 0);
       return;
     }
@@ -229,8 +212,6 @@ export class FileSender {
       sending.isOutdated = true;
       return;
     }
-    if (list === undefined && file === sending.offered.length - 1)
-      this.#fetched.set(to, sending.offered);
     const length = Math.min(PIECE_BYTES, offered.bytes - position);
     const memory = this.#pieces.pop() ?? this.#options.disk.allocate(PIECE_BYTES);
     const done = (): void => {
@@ -318,10 +299,8 @@ export class FileSender {
     to: string,
     { isInstalled, rejected }: Extract<ControlMessage, { kind: "filesEnded" }>,
   ): void {
-    const fetched = (this.#fetched.get(to) ?? []).map(({ name }) => name);
-    this.#fetched.delete(to);
     if (!isInstalled) {
-      const names = rejected === undefined ? fetched : [plainName(rejected)];
+      const names = rejected === undefined ? [] : [plainName(rejected)];
       this.#rejected = names.map((name) => Number.parseInt(name, 10));
       this.#options.log.scrubFiles(names);
     }

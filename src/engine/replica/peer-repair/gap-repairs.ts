@@ -73,7 +73,7 @@ export class GapRepairs {
 
   /**
    * Whether a member may get a snapshot. That replaces its files, which may have the last copy of the records of a gap.
-   * Versions up to 0.8.0 do not say that they lack records, so the wait has a limit.
+   * A member may never answer, so the wait has a limit.
    */
   mayOffer(to: string): boolean {
     const { nowMs, tuning } = this.#options;

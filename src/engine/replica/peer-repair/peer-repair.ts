@@ -99,7 +99,6 @@ export class PeerRepair {
       sendFragment: (to, piece, bytes) =>
         transport.send(to, "bulk", [encodeFragmentHead(piece, clock.wallMs()), bytes]),
       sendList: (to, message) => consensus.sendControl(to, message, true),
-      sharedLevel: (nodeId) => this.#sharedLevel(nodeId),
     });
   }
 
@@ -112,12 +111,6 @@ export class PeerRepair {
   get isBusy(): boolean {
     const isReceiving = this.#receiver.isBusy || this.#incoming !== undefined;
     return isReceiving || this.#sender.isBusy || this.repairs.size > 0 || this.#gapRepairs.isBusy;
-  }
-
-  /** The highest feature level that both this node and a peer know. The level in the log cannot tell: the peer may have no log. */
-  #sharedLevel(nodeId: string): number {
-    const { self, transport } = this.#consensus;
-    return Math.min(self.featureLevel, transport.link(nodeId).hello?.featureLevel ?? 0);
   }
 
   /** The connected cluster members. The leader comes first, because it has every committed entry. */
@@ -196,9 +189,6 @@ export class PeerRepair {
         break;
       case "listPiece":
         this.#receiver.takeList(from, message);
-        break;
-      case "files":
-        this.#receiver.listed(from, message.offer);
         break;
       case "wantPiece":
         this.#sender.piece(from, message);

@@ -8,7 +8,7 @@ import type { Outlook } from "../peer-codec.ts";
 
 /** The disk space that one follower lacks. */
 export class Shortage {
-  /** A leader of 0.4.0 sends none. */
+  /** What the leader has last said of its log. */
   outlook: Outlook | undefined;
   /** Set when the node has decided to delete its log. */
   dropsLog = false;

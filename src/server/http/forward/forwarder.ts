@@ -24,11 +24,6 @@ import type { LeaderExchange, LeaderReply, NoReply } from "./leader-exchange.ts"
 
 /** With this header set to `1`, a node that would redirect forwards. A web page cannot follow a redirect to another node. */
 const WANTS_FORWARD = "ayder-forward";
-/** The senders of ingest would drop their batch after a 404. */
-const LEADER_TOO_OLD = refuse(
-  "not_ready",
-  "The leader runs an older version, which lacks this route",
-);
 /** Requests that have their time limit in the body, or that are carried out as several writes. */
 const LONG_REQUEST =
   /^(POST \/broker\/(lease|sql|query|join|redrive)|DELETE \/kv\/[^/?]+)\/?(\?|$)/;
@@ -126,8 +121,6 @@ export class Forwarder {
     this.counts.answered += 1;
     if (isOfFormerLeader(answer.value)) return fail(LEADER_CHANGED);
     const { status, head, body } = answer.value;
-    if (status === 404 && isError(body, "route_not_found") && isIngest(request.url))
-      return succeed(this.#services.errors.reply(LEADER_TOO_OLD, request));
     // A conflict waits too: its client reads the current value next.
     if (isWrite && status < 500) await this.#applied(committedIndexIn(body));
     const init = { status, headers: replyHeaders(head) };

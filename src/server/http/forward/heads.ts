@@ -1,7 +1,5 @@
 // The headers of a forwarded request as the leader gets them, and those of its reply as the client gets them.
 
-import { tokenOf } from "../../serving/mod.ts";
-
 /** The HTTP header that names the follower that has forwarded a request to the leader. */
 export const FORWARDED_BY = "ayder-forwarded-by";
 
@@ -28,16 +26,9 @@ export function requestHead(
   const host = (headers.get("host") || "localhost").replace(BREAK, " ");
   let head = `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${bodyBytes}\r\n`;
   headers.forEach((value, name) => {
-    // A leader of 0.8.0 or older does not know Basic.
-    const sent = name === "authorization" ? asBearer(value) : value;
-    if (!OWN_HEADERS.has(name)) head += `${`${name}: ${sent}`.replace(BREAK, " ")}\r\n`;
+    if (!OWN_HEADERS.has(name)) head += `${`${name}: ${value}`.replace(BREAK, " ")}\r\n`;
   });
   return `${head}${FORWARDED_BY}: ${nodeId}\r\n\r\n`;
-}
-
-function asBearer(header: string): string {
-  const token = tokenOf(header) ?? "";
-  return /^[!-~]+$/.test(token) ? `Bearer ${token}` : header;
 }
 
 let last = { head: "", headers: new Headers() };

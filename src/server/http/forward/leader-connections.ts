@@ -3,7 +3,7 @@
 // processor time than the rest of a forwarded write.
 //
 // Replication knows the leader's address and has authenticated it, so a connection takes the address and the certificate from
-// there. The DNS and the authorities serve for a proxy in front of the leader, and for a leader up to version 0.5.0.
+// there. The DNS and the authorities serve for a proxy in front of the leader.
 
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";

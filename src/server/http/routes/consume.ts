@@ -86,7 +86,7 @@ function consume(
 ): Outcome | Promise<Outcome> {
   const since = sinceOf(services, query);
   if (!since.ok) return since;
-  const { member, session_ms: sessionMs = limits.SESSION_MS_DEFAULT, held } = query;
+  const { member, session_ms: sessionMs = limits.SESSION_MS_DEFAULT } = query;
   const refusal = member === undefined ? undefined : memberRefusal(services, call, path, query);
   if (refusal !== undefined) return fail(refusal);
   // A leader that has been replaced must hand out no page.
@@ -107,7 +107,7 @@ function consume(
     waitMs: waitMsOf(call.grant, query.wait_ms ?? 0),
     lingerMs: query.linger_ms,
     confirmMs: isLinearizable ? (query.timeout_ms ?? services.config.writeTimeoutMs) : undefined,
-    joining: member === undefined ? undefined : { member, sessionMs, held },
+    joining: member === undefined ? undefined : { member, sessionMs },
     paused: query.paused,
   };
   return fetchRecords(services, request, (fetched) =>

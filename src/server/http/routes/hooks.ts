@@ -163,14 +163,9 @@ async function attempt(
   if (v.is(HookReply, said)) return succeed({ ...said, isRepeat: said.duplicate });
   if (!v.is(ErrorReply, said)) return fail(LEADER_CHANGED);
   const { ok: _ok, docs: _docs, error, message, ...fields } = said;
-  // A leader of an older version asks for a token.
-  const isUnknown = error === "route_not_found" || error === "unauthorized";
   return fail(
-    isUnknown
-      ? refuse(
-          "upgrade_pending",
-          "The leader does not have this hook: all nodes need the same hooks",
-        )
+    error === "route_not_found"
+      ? refuse("not_ready", "The leader does not have this hook: all nodes need the same hooks")
       : refuse(error as ErrorCode, message, fields as Record<string, number>),
   );
 }

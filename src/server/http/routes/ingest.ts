@@ -61,11 +61,10 @@ const NOT_OFFERED =
   /[?&](headers|delay_ms|not_before_ms|event_time_ms|tombstone|expected_offset|encoding)=([^&]+)/;
 /** What a request counts besides its body, for its headers and objects. */
 const REQUEST_BYTES = 4096;
-/** Refusals with a status of 4xx that end when the topic is created, a table has room, or an upgrade is over. */
+/** Refusals with a status of 4xx that end when the topic is created, or a table has room. */
 const PASSING: readonly ErrorCode[] = [
   "topic_not_found",
   "limit_exceeded",
-  "upgrade_pending",
   "change_in_progress",
   "topic_exists",
 ];

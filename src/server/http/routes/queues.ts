@@ -73,7 +73,6 @@ const REDRIVE: RouteDoc = {
   reply: RedriveReply,
 };
 
-// Not a field of a redrive, which an older node would ignore.
 const DISCARD_DEAD: RouteDoc = {
   ...REDRIVE,
   path: "/broker/discard-dead",

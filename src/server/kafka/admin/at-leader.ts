@@ -2,16 +2,9 @@
 // While no node leads, or the leader changes, the request is repeated until its time is over, as Kafka's brokers do.
 
 import { succeed } from "../../../base/lib/result.ts";
-import { FEATURE } from "../../../base/model/features.ts";
+import { FEATURE_LEVEL_MIN } from "../../../base/model/features.ts";
 import type { RelayedRequest } from "../../../base/model/relayed.ts";
-import { NO_TOPICS } from "../../../base/model/scopes.ts";
-import {
-  Grant,
-  LARGE_BYTES,
-  type ServingDependencies,
-  SLIGHT_BYTES,
-  tokenRights,
-} from "../../serving/mod.ts";
+import { Grant, LARGE_BYTES, type ServingDependencies, SLIGHT_BYTES } from "../../serving/mod.ts";
 import type { Api, Call, ConnectionCall } from "../api.ts";
 import { chargeOf } from "../charge.ts";
 import { CODE } from "../codes.ts";
@@ -31,19 +24,13 @@ const REPLY_LENGTH_MAX = 50_331_648;
 interface LeaderApi<Request, Reply> extends Api<Request, Reply> {
   /** Whether it refuses with the errors of a coordinator, instead of `notController`. */
   readonly isCoordinated?: boolean;
-  /** The last version that is passed on, if later ones need nothing more from the leader. An older leader can then answer them. */
-  readonly relayedVersionMax?: number;
   handle(request: Request, call: Call): NoInfer<Promise<Given<Reply>>>;
   /** The parts of a reply that have an error. They must be the reply's own objects. */
   verdictsOf(reply: NoInfer<Given<Reply>>): readonly { error?: number | undefined }[] | undefined;
 }
 
-type Role = { readonly level: number; readonly refusals: readonly number[] };
-const CONTROLLER: Role = { level: FEATURE.kafkaRelay, refusals: [CODE.notController] };
-const COORDINATOR: Role = {
-  level: FEATURE.coordinatorRelay,
-  refusals: [CODE.notCoordinator, CODE.coordinatorLoading],
-};
+const OF_CONTROLLER: readonly number[] = [CODE.notController];
+const OF_COORDINATOR: readonly number[] = [CODE.notCoordinator, CODE.coordinatorLoading];
 
 const BY_KEY = new Map<number, LeaderApi<unknown, unknown>>();
 
@@ -60,7 +47,7 @@ export function atLeader<Request, Reply>(
 /** Carries out a request that a follower has passed on. Resolves to its reply; undefined if this node does not know the request, or lacks the memory. */
 export async function serveRelayed(
   serving: ServingDependencies,
-  { key, version, body, rights, access, topics }: RelayedRequest,
+  { key, version, body, rights }: RelayedRequest,
 ): Promise<string | undefined> {
   const declared = BY_KEY.get(key);
   if (declared === undefined || version > declared.versions[1]) return undefined;
@@ -70,7 +57,7 @@ export async function serveRelayed(
     get broker() {
       return serving.broker;
     },
-    grant: new Grant(rights ?? tokenRights(access, topics)),
+    grant: new Grant(rights),
     clientId: "",
     clientHost: "",
     connectedMs: performance.now(),
@@ -99,11 +86,12 @@ async function carryOut<Request, Reply>(
   call: ConnectionCall,
 ): Promise<Given<Reply>> {
   const { config, lifecycle, longPolls } = call.serving;
-  const version = Math.min(call.version, declared.relayedVersionMax ?? Infinity);
+  const { version } = call;
   const form = formOf(declared, version);
   const here = (): Promise<Given<Reply>> => declared.handle(given, call);
-  const { level, refusals } = declared.isCoordinated ? COORDINATOR : CONTROLLER;
-  if (call.broker.featureLevel < level) return here();
+  const refusals = declared.isCoordinated ? OF_COORDINATOR : OF_CONTROLLER;
+  const isResyncing = (): boolean => call.broker.featureLevel < FEATURE_LEVEL_MIN;
+  if (isResyncing()) return here();
   const { timeoutMs = 0 } = given as { readonly timeoutMs?: number };
   const waitMs = timeoutMs > 0 ? Math.min(timeoutMs, SEARCH_MS_MAX) : config.writeTimeoutMs;
   const untilMs = performance.now() + waitMs;
@@ -126,8 +114,8 @@ async function carryOut<Request, Reply>(
     const isRefused =
       errors?.some((error) => refusals.includes(error)) && !errors.includes(CODE.none);
     if (reply !== undefined && !isRefused) return reply;
-    // A re-sync has begun. The client finds the coordinator sooner by itself.
-    if (declared.isCoordinated && call.broker.featureLevel < level) break;
+    // The client finds the coordinator sooner by itself.
+    if (declared.isCoordinated && isResyncing()) break;
     await longPolls.pause(call.signal, AGAIN_MS);
   } while (leftMs() > 0 && !call.signal.aborted && !lifecycle.isStopping);
   reply ??= await here();
@@ -140,12 +128,6 @@ async function carryOut<Request, Reply>(
 
 const NO_ANSWER = "No leader has answered in time: a change may still be stored later";
 
-/** A leader of version 0.4.0 knows one access per request. It gets only requests that need `admin`, or no right on a topic. */
-function asOneAccess(grant: Grant): Pick<RelayedRequest, "access" | "topics"> {
-  if (!grant.allows("full")) return { access: "read", topics: [NO_TOPICS] };
-  return { access: "full", topics: grant.mayAll("full") ? undefined : grant.patternsOf("full") };
-}
-
 /** Resolves to the leader's reply; undefined if none has come. */
 async function askLeader(
   call: ConnectionCall,
@@ -157,7 +139,7 @@ async function askLeader(
   let reply: string | undefined;
   let isSent = false;
   await call.serving.longPolls.pause(call.signal, waitMs, (wake) => {
-    const request = { ...asked, rights: grant.rights, ...asOneAccess(grant) };
+    const request = { ...asked, rights: grant.rights, access: "read" as const };
     const cancel = broker.relay.ask(request, (answer) => {
       reply = answer;
       wake();

@@ -2,7 +2,6 @@
 // reassignment only sets the replication factor that is shown, and no partition needs an election.
 
 import { succeed } from "../../../base/lib/result.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import type { SettingsRequest } from "../../../engine/broker/mod.ts";
 import { api, type Call } from "../api.ts";
 import { CODE } from "../codes.ts";
@@ -140,8 +139,7 @@ export const ALTER_PARTITION_REASSIGNMENTS = atLeader({
       verdict: refusalOf(call, name, index) ?? judge(name, replicas),
     }));
     // A factor that is shown but not stored would grow with the cluster.
-    const presentOf = call.broker.featureLevel < FEATURE.exactSettings ? shownOf : storedOf;
-    for (const [name, size] of factors) if (size === presentOf(name)) factors.delete(name);
+    for (const [name, size] of factors) if (size === storedOf(name)) factors.delete(name);
     const resized = await resize(call, factors, timeoutMs);
     return {
       mayResize,

@@ -57,7 +57,6 @@ const AT_LEADER = atLeader({
   name: "DescribeQuorum",
   key: 55,
   versions: [0, 2],
-  relayedVersionMax: 1,
   flexibleFrom: 0,
   request: struct({ topics: listOf({ name: string, partitions: listOf({ index: int32 }) }) }),
   reply: struct({

@@ -39,8 +39,6 @@ const MEMBER_TYPE = { classic: 0, consumer: 1 } as const;
 
 /** Clients show these texts when they give up. */
 const MESSAGES: Partial<Record<GroupError, string>> = {
-  unsupportedVersion:
-    "The consumer protocol needs feature level 4. Upgrade all nodes, or use group.protocol=classic",
   groupIdNotFound:
     "The group has classic members that are not consumers with one of Kafka's own assignors",
   inconsistentGroupProtocol:

@@ -13,7 +13,6 @@ import {
 import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { BATCH_RECORDS_MAX } from "../../../../src/base/model/batch.ts";
 import type { Refusal } from "../../../../src/base/model/errors.ts";
-import { FEATURE } from "../../../../src/base/model/features.ts";
 import { METADATA_BYTES_MAX } from "../../../../src/base/model/group-commands.ts";
 import { KV_KEY_BYTES_MAX } from "../../../../src/base/model/kv.ts";
 import { editedRecord } from "../../../../src/base/model/packed-headers.ts";
@@ -246,77 +245,71 @@ test("keys fit: in new namespaces, over expired values, renewed, and as the long
   );
 });
 
-test.each([FEATURE.loggedTransactions - 1, FEATURE.wholeBatches - 1, FEATURE.wholeBatches])(
-  "transactions and positions of Kafka fit at feature level %d",
-  (featureLevelMax) => {
-    fc.assert(
-      fc.property(
-        textUpTo(512),
-        textUpTo((featureLevelMax < FEATURE.wideGroupNames ? 1 : 4) * LABEL_CHARS_MAX),
-        bytesUpTo(METADATA_BYTES_MAX),
-        sizeUpTo(PARTITIONS),
-        fc.constantFrom("", TOPIC),
-        fc.boolean(),
-        fc.array(fc.boolean(), { minLength: 6, maxLength: 6 }),
-        (id, group, metadata, partitions, scope, isCommit, areWhole) => {
-          const whole = wholeBatch(times(8, () => new Uint8Array(0)));
-          const bodies = areWhole.map((isWhole) =>
-            isWhole && featureLevelMax >= FEATURE.wholeBatches ? whole : new Uint8Array(16),
-          );
-          const node = start({ featureLevelMax });
-          const { kafkaTransactions: transactions, kafkaGroups } = node.broker;
-          const fresh = {
-            id,
-            scope,
-            scopeName: scope,
-            producerId: -1,
-            epoch: -1,
-            connectedMs: Infinity,
-            isVersionTwo: false,
+test("transactions and positions of Kafka fit", () => {
+  fc.assert(
+    fc.property(
+      textUpTo(512),
+      textUpTo(4 * LABEL_CHARS_MAX),
+      bytesUpTo(METADATA_BYTES_MAX),
+      sizeUpTo(PARTITIONS),
+      fc.constantFrom("", TOPIC),
+      fc.boolean(),
+      fc.array(fc.boolean(), { minLength: 6, maxLength: 6 }),
+      (id, group, metadata, partitions, scope, isCommit, areWhole) => {
+        const whole = wholeBatch(times(8, () => new Uint8Array(0)));
+        const bodies = areWhole.map((isWhole) => (isWhole ? whole : new Uint8Array(16)));
+        const node = start();
+        const { kafkaTransactions: transactions, kafkaGroups } = node.broker;
+        const fresh = {
+          id,
+          scope,
+          scopeName: scope,
+          producerId: -1,
+          epoch: -1,
+          connectedMs: Infinity,
+          isVersionTwo: false,
+        };
+        const sender = { ...fresh, producerId: 7, epoch: 0 };
+        const caller = { group, generation: -1, memberId: "", instanceId: undefined };
+        const positions = times(partitions, (partition) => ({
+          topic: TOPIC,
+          partition,
+          nextOffset: 1,
+          leaderEpoch: 1,
+          metadata,
+        }));
+        const stored = { ok: true as const, value: positions.map(() => undefined) };
+        expect(node.wait(transactions.init(fresh, 600_000, 7)).ok).toBe(true);
+        expect(node.wait(transactions.open(sender)).ok).toBe(true);
+        for (let i = 0; i < 6 * partitions; i++) {
+          const batch = {
+            ...emptyEncodedBatch(),
+            topicId: 1,
+            partition: Math.floor(i / 6),
+            producerId: 7,
+            sequence: 8 * (i % 6),
+            count: 8,
+            body: bodies[i % 6] as Uint8Array,
           };
-          const sender = { ...fresh, producerId: 7, epoch: 0 };
-          const caller = { group, generation: -1, memberId: "", instanceId: undefined };
-          const positions = times(partitions, (partition) => ({
-            topic: TOPIC,
-            partition,
-            nextOffset: 1,
-            leaderEpoch: 1,
-            metadata,
-          }));
-          const stored = { ok: true as const, value: positions.map(() => undefined) };
-          expect(node.wait(transactions.init(fresh, 600_000, 7)).ok).toBe(true);
-          expect(node.wait(transactions.open(sender)).ok).toBe(true);
-          for (let i = 0; i < 6 * partitions; i++) {
-            const batch = {
-              ...emptyEncodedBatch(),
-              topicId: 1,
-              partition: Math.floor(i / 6),
-              producerId: 7,
-              sequence: 8 * (i % 6),
-              count: 8,
-              body: bodies[i % 6] as Uint8Array,
-            };
-            if (transactions.admit(sender, batch, 0) === undefined)
-              node.broker.produceEncoded(i, batch);
-          }
-          expect(node.wait(transactions.addPositions(sender, caller, positions))).toEqual(stored);
-          expect(node.wait(kafkaGroups.commit(caller, positions))).toEqual(stored);
-          expect(node.wait(transactions.addPositions(sender, caller, positions))).toEqual(stored);
-          expect(node.wait(transactions.end(sender, isCommit, 8)).ok).toBe(true);
-          expect(recordsIn(node)).toBe(isCommit ? 48 * partitions : 0);
-          node.good(
-            node.broker.resetGroup({
-              topic: { id: 1, name: TOPIC },
-              group,
-              to: "earliest",
-              partition: undefined,
-              isDryRun: false,
-            }),
-          );
-          node.good(node.broker.deleteGroup({ topic: TOPIC, group }));
-        },
-      ),
-      RUNS,
-    );
-  },
-);
+          if (transactions.admit(sender, batch) === undefined) node.broker.produceEncoded(i, batch);
+        }
+        expect(node.wait(transactions.addPositions(sender, caller, positions))).toEqual(stored);
+        expect(node.wait(kafkaGroups.commit(caller, positions))).toEqual(stored);
+        expect(node.wait(transactions.addPositions(sender, caller, positions))).toEqual(stored);
+        expect(node.wait(transactions.end(sender, isCommit, 8)).ok).toBe(true);
+        expect(recordsIn(node)).toBe(isCommit ? 48 * partitions : 0);
+        node.good(
+          node.broker.resetGroup({
+            topic: { id: 1, name: TOPIC },
+            group,
+            to: "earliest",
+            partition: undefined,
+            isDryRun: false,
+          }),
+        );
+        node.good(node.broker.deleteGroup({ topic: TOPIC, group }));
+      },
+    ),
+    RUNS,
+  );
+});

@@ -2,7 +2,6 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
-import { FEATURE } from "../../../../src/base/model/features.ts";
 import { CODEC, RecordCursor, type RecordSlice } from "../../../../src/base/model/record.ts";
 import type { RecordSet } from "../../../../src/engine/broker/mod.ts";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
@@ -446,17 +445,13 @@ test.each(SEEDS)(
       openedBytesMax: [0, 5000, 1 << 24][random.below(3)] as number,
       pointSpacingBytes: [1, 4096, 1 << 18][random.below(3)] as number,
     };
-    const sideOf = (featureLevelMax: number): KafkaNode => {
-      const tuning = { log, broker: { retentionPassMs: 0, wholeBytesMin: 200 } };
-      const side = new KafkaNode(
-        http.serving,
-        { limits: LIMITS, tuning, featureLevelMax },
-        PARTITIONS,
-      );
+    const sideOf = (wholeBytesMin: number): KafkaNode => {
+      const tuning = { log, broker: { retentionPassMs: 0, wholeBytesMin } };
+      const side = new KafkaNode(http.serving, { limits: LIMITS, tuning }, PARTITIONS);
       side.set("compression.type", "producer");
       return side;
     };
-    const [converted, whole] = [sideOf(FEATURE.wholeBatches - 1), sideOf(FEATURE.wholeBatches)];
+    const [converted, whole] = [sideOf(Infinity), sideOf(200)];
     const twins = new Twins(random, [converted, whole]);
 
     // A topic that was compacted never moves to packs.

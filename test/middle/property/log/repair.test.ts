@@ -35,8 +35,7 @@ function history(seed: number) {
     ...{ mergeDeltasMax: 2 + prng.below(6), sorts: prng.chance(0.7), sortKeysAgeMs: 0 },
     ...{ compresses: prng.chance(0.5), compressAgeMs: 0, compressBlockBytes: 4096 },
   };
-  const featureLevelMax = prng.chance(0.25) ? 5 : 6;
-  const node = SimNode.ready(simDisk(seed, { writesOnce: false }), { limits, featureLevelMax });
+  const node = SimNode.ready(simDisk(seed, { writesOnce: false }), { limits });
   const ids = new Map(Object.entries(TOPICS).map(([name, n]) => [name, node.topic(name, n)]));
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
   node.good(node.broker.configureTopics([{ name: "table", changesOf }]));

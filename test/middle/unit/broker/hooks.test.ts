@@ -98,13 +98,6 @@ test("a full memory refuses new events until old ones expire, and idempotency ke
     expect(node.good(hooks.receive(eventOf(i))).isRepeat).toBe(i % 10 === 0);
 });
 
-test("below feature level 4 no event is stored", () => {
-  const node = SimNode.ready(simDisk(), { featureLevelMax: 3 });
-  node.topic("t");
-
-  expect(node.refusal(node.broker.hooks.receive(eventOf(0)))).toBe("upgrade_pending");
-});
-
 test("the deliveries of one body are capped per minute, and their repeats are not", () => {
   const node = SimNode.ready(simDisk(), { tuning: { broker: { hookCopiesMax: 2 } } });
   node.topic("t");

@@ -9,7 +9,6 @@ import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node
 
 /** With these settings, no empty namespace is kept. */
 const EAGER: SimNodeOptions = { tuning: { broker: { tombstonesMin: 0 } } };
-const LEVEL_3: SimNodeOptions = { ...EAGER, featureLevelMax: 3 };
 let waiters = 1e9;
 
 function send(node: SimNode, path: string, value?: string, idempotencyKey?: string): number {
@@ -66,23 +65,6 @@ test("jobs that each put and delete a key in a namespace of their own never fill
   expect(again.replica.kv.tombstoneCount).toBe(0);
 });
 
-test("empty namespaces stay below feature level 4, and go when it is reached", () => {
-  const limits = { brokerLimits: { bytesMax: 1 << 13 } };
-  const old = SimNode.ready(simDisk(), { ...LEVEL_3, ...limits });
-  let jobs = 0;
-  for (; write(old, `job-${jobs}/lock`, "1") !== "overloaded"; jobs++) {
-    write(old, `job-${jobs}/lock`);
-    old.rest();
-  }
-  expect(write(old, "other/lock", undefined, "once")).toBe("overloaded");
-  expect(old.replica.kv.namespaceCount).toBe(jobs);
-
-  const node = old.restarted({ ...EAGER, ...limits });
-  untilNoneLeft(node);
-
-  expect(write(node, "job-0/lock", "1")).toBe(3);
-});
-
 test("a repeated request gets its first answer after its namespace was removed", () => {
   const node = SimNode.ready(simDisk(), EAGER);
   expect(write(node, "a/k", "1", "put")).toBe(1);
@@ -95,23 +77,6 @@ test("a repeated request gets its first answer after its namespace was removed",
   expect(write(node, "a/k", "2", "put")).toBe("idempotency_key_reused");
   expect(node.replica.kv.liveCount).toBe(0);
   expect(write(node, "b/k", "1", "put")).toBe(3);
-});
-
-test("a namespace stays until the idempotency keys that feature level 3 stored under its id expire", () => {
-  const settings = { idempotencyTtlMs: 1e6, idempotencyKeysMax: 100 };
-  const old = SimNode.ready(simDisk(), { ...LEVEL_3, settings });
-  for (const name of ["held", "free"]) {
-    write(old, `${name}/k`, "1", name === "held" ? "once" : undefined);
-    write(old, `${name}/k`);
-  }
-  const node = old.restarted({ ...EAGER, settings });
-  node.until(() => node.replica.kv.namespace("free") === undefined);
-  node.rest();
-
-  expect(write(node, "held/k", "1", "once")).toBe(1);
-  expect(node.replica.kv.liveCount).toBe(0);
-  node.clock.pass(1e6);
-  untilNoneLeft(node);
 });
 
 test("a state hash in steps describes its moment, although namespaces are removed meanwhile", () => {

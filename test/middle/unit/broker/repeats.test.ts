@@ -4,9 +4,8 @@ import { describe, expect, test } from "bun:test";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import type { BatchResult } from "../../../../src/base/model/batch.ts";
 import { DUPLICATE, emptyEncodedBatch } from "../../../../src/base/model/produce.ts";
-import { ALL_TOPICS } from "../../../../src/base/model/scopes.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";
-import { SimNode, simDisk } from "../../../support/sim/node.ts";
+import type { SimNode } from "../../../support/sim/node.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";
 import { wholeBatch } from "../../../support/whole-batch.ts";
 
@@ -121,22 +120,6 @@ function kafkaBatch(sequence: number) {
     body,
   };
 }
-
-test("below the reserve, a Kafka transaction in the leader's memory takes a repeated batch", () => {
-  const node = SimNode.ready(simDisk(1, { freeBytesLimit: FREE_BYTES }), { featureLevelMax: 3 });
-  const { kafkaTransactions } = node.broker;
-  const user = { scope: ALL_TOPICS, scopeName: "", connectedMs: 0, isVersionTwo: false };
-  const sender = { ...user, id: "id", producerId: 7, epoch: 0 };
-  const send = (sequence: number) =>
-    node.wait<unknown>(kafkaTransactions.admit(sender, kafkaBatch(sequence), 5));
-  node.topic("t");
-  node.wait(kafkaTransactions.init({ ...sender, producerId: -1 }, 60_000, 7));
-  node.wait(kafkaTransactions.open(sender));
-  expect(send(0)).toMatchObject({ ok: true });
-  useReserve(node);
-
-  expect([send(0), send(1)]).toMatchObject([{ ok: true }, { code: "disk_full" }]);
-});
 
 test("without a free byte, nothing is confirmed that is not stored", () => {
   const jobs = new Jobs();

@@ -5,7 +5,6 @@ import { NO_NOTE } from "../../../../src/base/model/group-commands.ts";
 import {
   decodeIdState,
   encodeIdState,
-  idTagOf,
   NOBODY,
   placeOfId,
 } from "../../../../src/base/model/transactional-id.ts";
@@ -119,37 +118,22 @@ test("the state of an id is decoded as it was encoded, in all forms", () => {
   expect(decodeIdState(encodeIdState(STATE, false))).toEqual(short);
 });
 
-test.each([3, 4])(
-  "at level %d, a position in a deleted topic is not committed to a new topic of that name",
-  (featureLevelMax) => {
-    const node = start({ featureLevelMax });
-    const { kafkaTransactions: transactions, kafkaGroups } = node.broker;
-    const sender = { ...NEW, id: "a", producerId: 7, epoch: 0 };
-    const caller = { group: "g", generation: -1, memberId: "", instanceId: undefined };
-    const position = { topic: "t", partition: 0, nextOffset: 5, ...NO_NOTE };
-    node.wait(transactions.init({ ...sender, producerId: -1 }, 60_000, 7));
-    node.wait(transactions.open(sender));
-    expect(node.wait(transactions.addPositions(sender, caller, [position])).ok).toBe(true);
-    node.good(node.broker.deleteTopic(node.broker.topic("t")!));
-    node.topic("t");
+test("a position in a deleted topic is not committed to a new topic of that name", () => {
+  const node = start({});
+  const { kafkaTransactions: transactions, kafkaGroups } = node.broker;
+  const sender = { ...NEW, id: "a", producerId: 7, epoch: 0 };
+  const caller = { group: "g", generation: -1, memberId: "", instanceId: undefined };
+  const position = { topic: "t", partition: 0, nextOffset: 5, ...NO_NOTE };
+  node.wait(transactions.init({ ...sender, producerId: -1 }, 60_000, 7));
+  node.wait(transactions.open(sender));
+  expect(node.wait(transactions.addPositions(sender, caller, [position])).ok).toBe(true);
+  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.topic("t");
 
-    const ended = node.wait(transactions.end(sender, true, 8));
+  const ended = node.wait(transactions.end(sender, true, 8));
 
-    expect(kafkaGroups.positions("g")).toEqual([]);
-    expect(ended.ok).toBe(featureLevelMax === 4);
-  },
-);
-
-test("an idle id from a lower level gets the tag of its log, and keeps its producer", async () => {
-  let node = start({ featureLevelMax: 4 });
-  await init(node, "a");
-  const tag = () => idTagOf(node.replica.state.ids.get(placeOfId("a").key)!);
-  expect(tag()).toBeUndefined();
-  node = node.restarted({});
-  node.until(() => tag() === TAG);
-  expect(
-    node.wait(node.broker.kafkaTransactions.open({ ...NEW, id: "a", producerId: 7, epoch: 0 })).ok,
-  ).toBe(true);
+  expect(kafkaGroups.positions("g")).toEqual([]);
+  expect(ended.ok).toBe(true);
 });
 
 test.each([

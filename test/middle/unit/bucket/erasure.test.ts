@@ -223,13 +223,6 @@ describe("a pack that is partly alive", () => {
     expect(() => older.texts(topic, 0)).toThrow("continue reading partition 0 at offset 5");
   });
 
-  test("stays as it is while a member cannot read successors", () => {
-    const { node, store } = packedNode({ featureLevelMax: 3 });
-    deleteBefore(node, 5);
-    runFor(node, BOUND_MS);
-    expect(packKeys(store).filter((key) => parsePackKey(key)?.generation)).toEqual([]);
-  });
-
   test("stays if a live record in it is damaged", () => {
     const { node, store } = packedNode();
     const [key = ""] = packKeys(store);

@@ -66,7 +66,7 @@ test("a webhook is forwarded without RF_HA_WRITES, and refused while the leader 
   follow(node, leader.url);
 
   expect(await deliver(node.url, "github", "x")).toMatchObject({ status: 200, duplicate: false });
-  expect(await deliver(node.url, "plain", "x")).toMatchObject({ error: "upgrade_pending" });
+  expect(await deliver(node.url, "plain", "x")).toMatchObject({ error: "not_ready" });
   const counts = [node, leader].map(({ serving }) => serving.hooks.counts.get("github")?.stored);
   expect(counts).toEqual([1, 0]);
 });

@@ -4,7 +4,6 @@ import { afterAll, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { constants, zstdCompressSync } from "node:zlib";
 import { DamagedRecords } from "../../../../src/base/lib/fatal.ts";
-import { FEATURE } from "../../../../src/base/model/features.ts";
 import { emptyEncodedBatch } from "../../../../src/base/model/produce.ts";
 import { CODEC } from "../../../../src/base/model/record.ts";
 import { inspectLog, Salvage } from "../../../../src/engine/log/mod.ts";
@@ -192,7 +191,6 @@ const CONVERTED: Readonly<Record<string, Case>> = {
   "a wrong checksum of an LZ4 header": {
     batch: { attributes: CODEC.lz4, pack: (all) => portablePack(CODEC.lz4, all).fill(0, 6, 7) },
   },
-  "feature level 4": { batch: ZSTD, node: { featureLevelMax: FEATURE.wholeBatches - 1 } },
 };
 
 test.each(Object.entries(CONVERTED))("a batch is converted: %s", async (_, given) => {

@@ -237,13 +237,10 @@ test.each([
   { lost: 2, sealed: 2, packed: 3 },
   { lost: 3, sealed: 2, packed: 2 },
   { lost: 3, sealed: 0, packed: 3, isAllPacked: true },
-  { lost: 0, sealed: 2, packed: 3, level: 4 },
-  { lost: 1, sealed: 1, packed: 3, isAllPacked: true, level: 4 },
 ])("a packed transaction is whole or absent after a cut before step $lost", (story) => {
   const options = {
     limits: { ...OPTIONS.limits, mergeDeltasMax: 99 },
     tuning: { broker: { rangesSweptMax: 1 } },
-    featureLevelMax: story.level,
   };
   let node = SimNode.ready(simDisk(1, { writesOnce: false }), options);
   const [packed, local] = [node.topic("packed"), node.topic("local")];
@@ -359,33 +356,29 @@ test.each(["restore", "repair"])("after a %s no file counts as clean of aborted 
   expect(readManifest(files).clean).toBeUndefined();
 });
 
-test.each([4, 5])(
-  "a restored log of level %d fences the producers whose transactions, epochs or ids it lacks",
-  (featureLevel) => {
-    let node = SimNode.ready(simDisk(), { ...OPTIONS, featureLevelMax: featureLevel });
-    expect(node.broker.featureLevel).toBe(featureLevel);
-    const topic = node.topic("t");
-    const start = (id: string) => new SimTransactor(() => node, id);
-    const [idle, ahead] = [start("idle"), start("ahead")];
-    const backup = backupFrom(node);
-    ahead.init();
-    const unknown = start("unknown");
-    const disk = simDisk(2);
-    const restore = new Restore(disk.files, { nodeId: "node1", randomId: () => "7".repeat(32) });
-    readParts(backup, undefined, restore, () => undefined);
-    restore.finish();
-    restore.fence();
-    node = SimNode.ready(disk, OPTIONS);
-    const successor = start("ahead");
+test("a restored log fences the producers whose transactions, epochs or ids it lacks", () => {
+  let node = SimNode.ready(simDisk(), OPTIONS);
+  const topic = node.topic("t");
+  const start = (id: string) => new SimTransactor(() => node, id);
+  const [idle, ahead] = [start("idle"), start("ahead")];
+  const backup = backupFrom(node);
+  ahead.init();
+  const unknown = start("unknown");
+  const disk = simDisk(2);
+  const restore = new Restore(disk.files, { nodeId: "node1", randomId: () => "7".repeat(32) });
+  readParts(backup, undefined, restore, () => undefined);
+  restore.finish();
+  restore.fence();
+  node = SimNode.ready(disk, OPTIONS);
+  const successor = start("ahead");
 
-    expect(() => idle.write(topic, 0, ["half"])).toThrow("producerFenced");
-    for (const one of [ahead, unknown])
-      expect(() => one.write(topic, 0, ["half"])).toThrow("invalidProducerIdMapping");
-    successor.write(topic, 0, ["whole"]);
-    successor.end(true);
-    expect(node.texts(topic)).toEqual(["whole"]);
-  },
-);
+  expect(() => idle.write(topic, 0, ["half"])).toThrow("producerFenced");
+  for (const one of [ahead, unknown])
+    expect(() => one.write(topic, 0, ["half"])).toThrow("invalidProducerIdMapping");
+  successor.write(topic, 0, ["whole"]);
+  successor.end(true);
+  expect(node.texts(topic)).toEqual(["whole"]);
+});
 
 test("a full disk refuses a batch, but not the commit", () => {
   const node = SimNode.ready(simDisk(), OPTIONS);

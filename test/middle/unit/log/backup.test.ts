@@ -299,15 +299,10 @@ test("a segment without entries is not part of a backup, even if the previous se
   expect(found).toBe(3);
 });
 
-test.each([
-  [4, true, true],
-  [4, false, false],
-  [3, true, false],
-])(
-  "a restore at level %d with compression %p has compressed files: %p",
-  (level, compresses, has) => {
-    const options = { ...OPTIONS, featureLevelMax: level };
-    const node = SimNode.ready(simDisk(), options);
+test.each([true, false])(
+  "a restore with compression %p has compressed files, or none",
+  (compresses) => {
+    const node = SimNode.ready(simDisk(), OPTIONS);
     const topic = node.topic("t");
     for (let i = 0; i < 40; i++) node.produce(topic, `${i}`.padEnd(6000, "x"));
     const disk = simDisk(99);
@@ -315,8 +310,8 @@ test.each([
     new BackupParser(restored).feed(drain(node, begin(node)));
     restored.finish();
 
-    expect(disk.files.list().some((name) => name.endsWith(".zst"))).toBe(has);
-    expect(readMeta(disk.files)?.format).toBe(has ? 6 : 3);
-    expect(SimNode.ready(disk, options).texts(topic)).toEqual(node.texts(topic));
+    expect(disk.files.list().some((name) => name.endsWith(".zst"))).toBe(compresses);
+    expect(readMeta(disk.files)?.format).toBe(7);
+    expect(SimNode.ready(disk, OPTIONS).texts(topic)).toEqual(node.texts(topic));
   },
 );

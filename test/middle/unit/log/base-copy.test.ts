@@ -103,24 +103,19 @@ test("the node stops for good if both are damaged", () => {
   expect(() => node.restarted({ limits })).toThrow(name);
 });
 
-test("without a copy, a log with all entries gets a new base while the node runs", () => {
-  const options = { limits: { ...limits, mergeBytesMin: 1 }, featureLevelMax: 5 };
+test("with a damaged copy too, a log with all entries gets a new base while the node runs", () => {
+  const options = { limits: { ...limits, mergeBytesMin: 1 } };
   const node = SimNode.ready(simDisk(), options);
   const topic = node.topic("kept");
   for (let i = 0; i < 16; i++) node.produce(topic, new Uint8Array(8000));
   damage(pass(node));
+  damage(node, "copy");
   const damaged = baseOf(node);
   scrub(node);
   pass(node, 100);
   expect(baseOf(node)).not.toBe(damaged);
   expect(node.disk.files.size(damaged)).toBeUndefined();
   expect(node.restarted(options).values(topic)).toHaveLength(16);
-});
-
-test("the copy appears with level 6", () => {
-  const node = reclaimed({ featureLevelMax: 5 });
-  expect(copiesIn(node)).toEqual([]);
-  expectWhole(node.restarted({ limits }));
 });
 
 test("a short disk drops the copy until it has room again", () => {

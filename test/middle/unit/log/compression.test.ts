@@ -111,20 +111,12 @@ describe("compression", () => {
     expect(readMeta(off.disk.files)?.format).toBe(7);
   });
 
-  test("waits for feature level 4", () => {
-    const { plain } = filled(EVENTS, { featureLevelMax: 3 });
-    const node = pass(plain.restarted({ limits, featureLevelMax: 3 }));
-    expect(compressedIn(node)).toEqual([]);
-    expect(readMeta(node.disk.files)?.format).toBe(4);
-  });
-
   test.each(["restarted", "crashed"] as const)(
     "loses nothing if the node is %s at any step",
     (end) => {
       let steps = 0;
       for (let isDone = false; !isDone; ) {
-        // From level 6 on, the directory has its format before the first compression.
-        const options = { limits, featureLevelMax: 5 };
+        const options = { limits };
         const { plain, topicId } = filled(EVENTS, options);
         const node = plain.restarted(options);
         node.rest();
@@ -137,7 +129,6 @@ describe("compression", () => {
         }
         const next = node[end](options);
         expect(next.disk.files.list()).not.toContain(COMPRESS_FILE);
-        if (compressedIn(next).length > 0) expect(readMeta(next.disk.files)?.format).toBe(6);
         expect(next.texts(topicId)).toEqual(EVENTS);
         const names = compressedIn(pass(next));
         expect(names.map((name) => next.disk.files.size(plainName(name)))).toEqual([
@@ -146,7 +137,7 @@ describe("compression", () => {
         ]);
         expect(next.crashed({ limits }).texts(topicId)).toEqual(EVENTS);
       }
-      expect(steps).toBeGreaterThan(15);
+      expect(steps).toBeGreaterThan(10);
     },
   );
 

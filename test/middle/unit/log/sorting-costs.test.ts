@@ -1,6 +1,6 @@
 // What sorting may cost: disk space, and the reads of retention and of searches by time.
 
-import { expect, spyOn, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
@@ -74,8 +74,8 @@ test("without compression, copies do not prevent a sort", () => {
 });
 
 /** A node with one full segment: copies of posts in `inbox`, and lines that compress to nothing in `logs`. */
-function mixed(limits: typeof PLAIN, lineBytes: number, featureLevelMax?: number): SimNode {
-  const node = SimNode.ready(simDisk(), { limits, featureLevelMax });
+function mixed(limits: typeof PLAIN, lineBytes: number): SimNode {
+  const node = SimNode.ready(simDisk(), { limits });
   const [inbox, logs] = [node.topic("inbox", PARTITIONS), node.topic("logs")];
   const prng = new Prng(1);
   for (let bytes = 0; bytes < 1.1 * PLAIN.segmentBytes; bytes += PARTITIONS * 1000 + lineBytes) {
@@ -89,28 +89,11 @@ function mixed(limits: typeof PLAIN, lineBytes: number, featureLevelMax?: number
 const compressedBytes = ({ disk: { files } }: SimNode): number =>
   files.list().reduce((sum, name) => sum + (name.endsWith(".zst") ? files.size(name)! : 0), 0);
 
-test.each([7, 8])(
-  "deleting the topic that made a sort too large frees its space, at level %d",
-  (level) => {
-    const node = mixed(SORTING, 10_000, level);
-    const before = compressedBytes(node);
-    node.good(node.broker.deleteTopic(node.broker.topic("inbox")!));
-    expect(compressedBytes(pass(node))).toBeWithin(1, before / 4);
-  },
-);
-
-test("below level 8, reclaiming does not enlarge a file and tries once, but a purge rewrites it", () => {
-  const node = mixed(COMPRESSING, 25_000, 7);
+test("deleting the topic that made a sort too large frees its space", () => {
+  const node = mixed(SORTING, 10_000);
   const before = compressedBytes(node);
-  node.good(node.broker.deleteTopic(node.broker.topic("logs")!));
-  expect(compressedBytes(pass(node))).toBe(before);
-
-  const run = spyOn(node.disk, "run");
-  pass(node);
-  expect(run.mock.calls.map(([job]) => job.kind)).not.toContain("measure_source");
-  const { log, appliedIndex: index } = node.replica;
-  log.reclaimer.purge.begin({ index, hasKeys: false, sparedIndex: () => Infinity });
-  expect(compressedBytes(pass(node))).toBeGreaterThan(2 * before);
+  node.good(node.broker.deleteTopic(node.broker.topic("inbox")!));
+  expect(compressedBytes(pass(node))).toBeWithin(1, before / 4);
 });
 
 test("retention and a search by time read little of each partition in an archive", () => {

@@ -68,29 +68,24 @@ function countPieces(node: SimMember): { count: number } {
   return pieces;
 }
 
-test.each([5, 4])(
-  "a node that cannot fit fetches nothing twice, and goes on with the room that it names (leader at level %d)",
-  (level) => {
-    const featureLevels = { n1: level, n2: level, n3: level };
-    const { cluster, late, leaveBehind, expectWhole } = filled({ featureLevels });
-    leaveBehind();
-    late.wipe();
-    Object.assign(featureLevels, { [late.id]: 5 });
-    late.disk.files.freeBytesLimit = 300 * KIB;
-    late.start();
-    const pieces = countPieces(late);
-    cluster.pass(10_000);
-    const { count } = pieces;
-    expect(count > 0).toBe(level === 4);
-    cluster.pass(20_000);
-    expect(pieces.count).toBe(count);
-    expect(lackingOf(late)).toBeWithin(128 * KIB, 500 * KIB);
-    expect(late.said.filter(({ event }) => event === "disk_too_small")).toHaveLength(1);
-    late.disk.files.freeBytesLimit += lackingOf(late);
-    expectWhole();
-    expect(late.hasSaid("log_dropped")).toBe(false);
-  },
-);
+test("a node that cannot fit fetches nothing twice, and goes on with the room that it names", () => {
+  const { cluster, late, leaveBehind, expectWhole } = filled({});
+  leaveBehind();
+  late.wipe();
+  late.disk.files.freeBytesLimit = 300 * KIB;
+  late.start();
+  const pieces = countPieces(late);
+  cluster.pass(10_000);
+  const { count } = pieces;
+  expect(count).toBe(0);
+  cluster.pass(20_000);
+  expect(pieces.count).toBe(count);
+  expect(lackingOf(late)).toBeWithin(128 * KIB, 500 * KIB);
+  expect(late.said.filter(({ event }) => event === "disk_too_small")).toHaveLength(1);
+  late.disk.files.freeBytesLimit += lackingOf(late);
+  expectWhole();
+  expect(late.hasSaid("log_dropped")).toBe(false);
+});
 
 test("a member drops its outdated log for a copy, but only beside a majority that has the data", () => {
   const { cluster, late, other, leaveBehind, expectWhole } = filled();
@@ -193,23 +188,15 @@ test("the files of a former leader make way for those of the next", () => {
   expect(late.hasSaid("disk_too_small")).toBe(false);
 });
 
-test.each([5, 4])(
-  "a follower compresses entries from before level 4 while it catches up (leader at level %d)",
-  (level) => {
-    const featureLevels = { n1: 3, n2: 3, n3: 3 };
-    const { cluster, late, expectWhole } = filled({ featureLevels, catchUpBytes: 1 << 30 });
-    expect(compressedOf(late)).toEqual([]);
-    Object.assign(featureLevels, { n1: level, n2: level, n3: level, [late.id]: 5 });
-    for (const node of cluster.nodes) node.restart();
-    cluster.settle();
-    late.wipe();
-    cluster.leader();
-    late.disk.files.freeBytesLimit = 700 * KIB;
-    late.start();
-    expectWhole();
-    expect(late.hasSaid("files_installed")).toBe(false);
-  },
-);
+test("a follower compresses entries while it catches up", () => {
+  const { cluster, late, expectWhole } = filled({ catchUpBytes: 1 << 30 });
+  late.wipe();
+  cluster.leader();
+  late.disk.files.freeBytesLimit = 700 * KIB;
+  late.start();
+  expectWhole();
+  expect(late.hasSaid("files_installed")).toBe(false);
+});
 
 test("a repair waits for its room, and names it", () => {
   const { cluster, late, expectWhole } = filled();
@@ -254,34 +241,6 @@ test.each([3, 8, 14, 20, 40])("power fails in file operation %d of dropping a lo
   late.start();
   expectWhole();
   expect(late.hasSaid("data_quarantined")).toBe(false);
-});
-
-test.each([4, 5])("a member that is held at level 4 compresses files from level %d", (level) => {
-  const featureLevels = { n1: 4, n2: 4, n3: 4 };
-  const { cluster, late, leaveBehind, expectWhole } = filled({ featureLevels });
-  Object.assign(featureLevels, { n1: level, n2: level, n3: level, [late.id]: 4 });
-  for (const node of cluster.nodes) node.restart();
-  cluster.settle();
-  leaveBehind();
-  late.wipe();
-  late.disk.files.freeBytesLimit = 800 * KIB;
-  late.start();
-  expectWhole();
-});
-
-test("a member that meets its leader before the others raises no alarm about a copy that fits", () => {
-  const featureLevels = { n1: 4, n2: 4, n3: 4 };
-  const { cluster, late, other, leaveBehind, expectWhole } = filled({ featureLevels });
-  leaveBehind();
-  late.wipe();
-  late.disk.files.freeBytesLimit = 800 * KIB;
-  cluster.network.block(other.id, late.id);
-  late.start();
-  cluster.until(() => late.hasSaid("receiving_files"));
-  cluster.pass(300);
-  cluster.network.unblock(other.id, late.id);
-  expectWhole();
-  expect(late.hasSaid("disk_too_small")).toBe(false);
 });
 
 test("a wiped node has format 7 before it uses the leader's files of level 6", () => {

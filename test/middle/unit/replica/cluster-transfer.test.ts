@@ -100,21 +100,6 @@ test.each(["archive", "log"] as const)(
   },
 );
 
-test("the leader finds the damaged file if the follower does not name it, like version 0.3.0", () => {
-  const { cluster, leader, wiped, expectWhole } = withWiped();
-  const name = offeredBy(leader).findLast(({ kind }) => kind === "archive")?.name ?? "";
-  leader.disk.corruptSyncedSector(name, 4300);
-  rewrite(leader, (message) => {
-    if (message.kind === "wantPiece") return { ...message, list: undefined };
-    return message.kind === "filesEnded" ? { ...message, rejected: undefined } : message;
-  });
-  wiped.start();
-  cluster.until(() => wiped.hasSaid("files_installed"));
-
-  expect(said(leader, "segment_repaired")).toHaveLength(1);
-  expectWhole();
-});
-
 test("verified files outlast a long loss of the connection, and an offer with more files", () => {
   const { cluster, leader, wiped, fill, expectWhole } = withWiped();
   wiped.start();
@@ -180,12 +165,8 @@ test("kept files are removed when the follower gets entries in their place", () 
   expect(others).toHaveLength(1);
 });
 
-test.each([
-  [4, "listPiece", "files"],
-  [3, "files", "listPiece"],
-])("a list of files of more than 1 MiB arrives (follower at level %d)", (level, used, unused) => {
-  const featureLevels: Record<string, number> = { n1: 3, n2: 3, n3: 3 };
-  const { cluster, leader, wiped, expectWhole } = withWiped(level === 3 ? { featureLevels } : {});
+test("a list of files of more than 1 MiB arrives", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped({});
   const { log } = leader.replica;
   const offer = log.offer.bind(log);
   // The clean offsets of many partitions make a list as long as many segments do.
@@ -198,8 +179,7 @@ test.each([
   const seen = watch(wiped);
   cluster.until(() => wiped.hasSaid("files_installed"));
 
-  expect(seen.kinds).toContain(used);
-  expect(seen.kinds).not.toContain(unused);
+  expect(seen.kinds).toContain("listPiece");
   expect(readManifest(wiped.disk.files).clean).toEqual(clean);
   expectWhole();
 });
@@ -444,9 +424,7 @@ function withSender() {
   const sender = new FileSender({
     tuning,
     log,
-    // Nothing is read for an offer to a follower of level 0.
-    disk: undefined as never,
-    sharedLevel: () => 0,
+    disk: leader.replica.disk,
     logger: leader.logger,
     nowMs: () => given.nowMs,
     committedIndex: () => given.committedIndex,

@@ -1,7 +1,6 @@
 // Tokens of different scopes use the same names for groups, members and transactional ids.
 
-import { describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import * as idOwners from "../../../../src/engine/broker/kafka/id-owners.ts";
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import {
   DESCRIBE_TRANSACTIONS,
   LIST_TRANSACTIONS,
@@ -26,9 +25,6 @@ const LONG = Array.from({ length: 40 }, (_, i) => `long.topic.${i}`).join("+");
 const env = {
   RF_BEARER_TOKENS: `dev,a@write=a.*,a2@write=a.*+a.t,wide@write=a.*+c.*,exact@write=a.t,prefix@write=a.t*,b@write=b.*,c@write=c.*,bc@write=b.*+c.*,b-admin@admin=b.*,both@read=a.*+b.*,long@write=b.t+${LONG}`,
 };
-
-/** Below level 6, ids do not know their topics, and scopes keep their producers apart. */
-const BY_SCOPES = { env, featureLevelMax: 5 };
 
 const clients = (scene: Scene, ...tokens: string[]) =>
   Promise.all(tokens.map(scene.kafka)) as Promise<
@@ -243,29 +239,6 @@ describe("transactional ids", () => {
     expect(await take(a, "sink")).toBe(0);
   });
 
-  test.each(["c", "b"])(
-    "that a token cannot fence stop it, also if it could take the narrower one of %s",
-    async (token) => {
-      await using scene = await startScene(BY_SCOPES);
-      const [wide, narrow, bc] = await clients(scene, "wide", token, "bc");
-      const taken = [await take(wide, "sink"), await take(narrow, "sink"), await take(bc, "sink")];
-      expect(taken).toEqual([0, 0, 53]);
-    },
-  );
-
-  test.each(["sink", "sink@scope:a.*"])(
-    "are not widened as %s to the scope of another producer",
-    async (name) => {
-      await using scene = await startScene(BY_SCOPES);
-      const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
-      await take(a, "sink");
-      const first = await transactor(() => wide, name);
-      const second = await transactor(() => bc, "sink");
-
-      expect([await first.open("a.t"), await second.open("b.t")]).toEqual([53, 0]);
-    },
-  );
-
   test("let a widened token end its transaction beside another producer", async () => {
     await using scene = await startScene({ env });
     const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
@@ -279,59 +252,6 @@ describe("transactional ids", () => {
     client = wide;
     expect([await first.end(true), await second.end(true)]).toEqual([0, 0]);
   });
-
-  test("store no batch of a widened token beside another producer", async () => {
-    await using scene = await startScene(BY_SCOPES);
-    const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
-    let client = a;
-    const first = await transactor(() => client, "sink", { isVersionTwo: true });
-    await transactor(() => bc, "sink");
-    expect(await first.send(0, "one", 0, "a.t")).toBe(0);
-
-    client = wide;
-    expect(await first.send(1, "two", 0, "a.t")).toBe(53);
-  });
-
-  test("that a write widens under their full name fence their namesakes", async () => {
-    await using scene = await startScene(BY_SCOPES);
-    const [a, c, wide] = await clients(scene, "a", "c", "wide");
-    const first = await transactor(() => a, "sink");
-    expect([await first.open("a.t"), await take(c, "sink")]).toEqual([0, 0]);
-    const second = await transactor(() => wide, "sink@scope:c.*");
-
-    expect([await second.open("a.t"), await first.end(true)]).toEqual([0, 90]);
-  });
-
-  test("that have had no transaction never run beside a later producer", async () => {
-    await using scene = await startScene(BY_SCOPES);
-    const [wide, a, bc] = await clients(scene, "wide", "a", "bc");
-    const first = await transactor(() => wide, "sink");
-    const second = await transactor(() => a, "sink");
-    expect([await take(bc, "sink"), await second.open("a.t")]).toEqual([53, 0]);
-
-    expect([await first.open("a.t"), await second.end(true)]).toEqual([0, 90]);
-    expect([await take(a, "sink"), await first.end(true)]).toEqual([53, 0]);
-  });
-
-  test.each(["a b c", "b a c", "b c a"])(
-    "are all fenced by a covering token, if they came as %s",
-    async (order) => {
-      await using scene = await startScene(BY_SCOPES);
-      const producers: Record<string, Awaited<ReturnType<typeof transactor>>> = {};
-      for (const token of [...order.split(" "), "wide"]) {
-        const client = await scene.kafka(token);
-        producers[token] = await transactor(() => client, "sink");
-        if (token === "a" || token === "b")
-          expect(await producers[token].open(`${token}.t`)).toBe(0);
-      }
-      const { a, b, c, wide } = producers;
-      expect([await a!.end(true), await b!.end(true), await c!.end(false)]).toEqual([90, 0, 90]);
-
-      expect([await wide!.open("a.t"), await wide!.end(true)]).toEqual([0, 0]);
-      const teams = await clients(scene, "a", "b", "c");
-      expect(await Promise.all(teams.map((team) => take(team, "sink")))).toEqual([53, 0, 53]);
-    },
-  );
 
   test.each([
     ["sink", [90, 90]],
@@ -359,23 +279,6 @@ describe("transactional ids", () => {
     expect([await first.end(true), await second.end(true)]).toEqual([90, 0]);
   });
 
-  test("of overlapping tokens both go on after an operator's fencing", async () => {
-    await using scene = await startScene(BY_SCOPES);
-    const [a, bc, wide, dev] = await clients(scene, "a", "bc", "wide", "dev");
-    // Release 0.4.0 lets two such ids arise.
-    using _ = spyOn(idOwners, "widensIntoRival").mockReturnValue(false);
-    await take(a, "sink");
-    const [first, second] = [
-      await transactor(() => bc, "sink"),
-      await transactor(() => wide, "sink@scope:a.*"),
-    ];
-    expect([await second.open("a.t"), await first.open("b.t"), await second.end(true)]).toEqual([
-      0, 0, 0,
-    ]);
-
-    for (const by of [dev, wide, bc]) expect(await take(by, "sink")).toBe(0);
-  });
-
   test("of overlapping tokens meet only at a topic, which the newer one gets", async () => {
     await using scene = await startScene({ env });
     await scene.http("dev", "POST", "/broker/topics", { name: "c.t" });
@@ -394,41 +297,5 @@ describe("transactional ids", () => {
     ]);
     expect([await write(older, "a.t", 1), await write(older, "c.t", 1)]).toEqual([0, 47]);
     expect(await older.end(true)).toBe(CODE.producerFenced);
-  });
-
-  test("from level 5 give their open transaction to a narrower token that may write its topics", async () => {
-    const options = { ...BY_SCOPES };
-    await using scene = await startScene(options);
-    let wide = await scene.kafka("wide");
-    const old = await transactor(() => wide, "sink");
-    expect([await old.open("a.t"), await old.send(0, "v", 0, "a.t")]).toEqual([0, 0]);
-
-    options.featureLevelMax = 6;
-    await scene.restart();
-
-    await waitUntil("the level has risen", () => scene.node.broker.featureLevel === 6);
-    wide = await scene.kafka("wide");
-    const [c, exact] = await clients(scene, "c", "exact");
-    expect([await take(c, "sink"), await take(exact, "sink")]).toEqual([53, 0]);
-    expect(await old.end(true)).toBe(CODE.producerFenced);
-  });
-
-  test("that were taken below feature level 4 stay with their tokens", async () => {
-    const options = { env, featureLevelMax: 3 };
-    await using scene = await startScene(options);
-    let [a, wide, b] = await clients(scene, "a", "wide", "b");
-    const producers = [await transactor(() => a, "one"), await transactor(() => wide, "two")];
-    expect(await take(b, "one")).toBe(53);
-
-    options.featureLevelMax = 4;
-    await scene.restart();
-
-    await waitUntil("the level has risen", () => scene.node.broker.featureLevel === 4);
-    [a, wide, b] = await clients(scene, "a", "wide", "b");
-    expect([await take(b, "one"), await take(b, "two")]).toEqual([0, 0]);
-    for (const one of producers)
-      expect([await one.open("a.t"), await one.end(true)]).toEqual([0, 0]);
-    expect([await take(a, "one"), await take(wide, "two")]).toEqual([0, 0]);
-    expect(await idsOf(a)).toEqual(["one"]);
   });
 });

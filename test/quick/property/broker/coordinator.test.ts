@@ -13,10 +13,10 @@ const SESSION_MS = 100;
 function begun(term = 1, lastTopicId = 0) {
   const coordinator = new Coordinator(() => undefined);
   coordinator.begin(term, { atMs: 0, lastTopicId });
-  const join = (member: string, nowMs = 0, held?: number[]) =>
-    coordinator.join({ topicId: 1, group: "g", member, sessionMs: SESSION_MS, held }, nowMs);
-  const ask = (member: string, partitions: number, nowMs = 0, held?: number[]) =>
-    coordinator.assignment(join(member, nowMs, held), partitions, nowMs, 0) as MemberAssignment;
+  const join = (member: string, nowMs = 0) =>
+    coordinator.join({ topicId: 1, group: "g", member, sessionMs: SESSION_MS }, nowMs);
+  const ask = (member: string, partitions: number, nowMs = 0) =>
+    coordinator.assignment(join(member, nowMs), partitions, nowMs, 0) as MemberAssignment;
   return { coordinator, join, ask };
 }
 
@@ -95,20 +95,4 @@ test("a request that still waits gets nothing once its member has asked again or
   coordinator.tick(4000);
   expect(coordinator.leave(1, "g", "a")).toBeTrue();
   expect(coordinator.assignment(next, 2, 0, 0)).toBeUndefined();
-});
-
-test("a new leader holds back what an unstored member of the last one may still have", () => {
-  const earlier = begun().ask("a", 4);
-  const { coordinator, ask, join } = begun(2, 1);
-
-  expect(ask("new", 4, 10, []).partitions).toEqual([]);
-  expect(ask("a", 4, 20, [2]).partitions).toEqual([2]);
-  expect(coordinator.holds(1, "g", "a", earlier.generation, [2])).toBeFalse();
-  let wakes = 0;
-  coordinator.onChange(join("new", 30, []), () => wakes++);
-  coordinator.tick(SESSION_MS - 1);
-  expect(wakes).toBe(0);
-  coordinator.tick(SESSION_MS);
-  expect(wakes).toBe(1);
-  expect(ask("new", 4, SESSION_MS, []).partitions).toEqual([0, 1]);
 });

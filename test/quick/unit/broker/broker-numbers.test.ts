@@ -1,8 +1,7 @@
 // The list of Kafka brokers: every node learns the numbers and addresses of all members that have a listener.
 
 import { expect, test } from "bun:test";
-import { decodeText, encodeText } from "../../../../src/base/lib/bytes.ts";
-import { FEATURE_LEVEL } from "../../../../src/base/model/features.ts";
+import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { KEYED_TABLE } from "../../../../src/base/model/keyed-commands.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
@@ -74,17 +73,6 @@ test("a removed node is not listed, and the next node does not get its number", 
   expect(kept.replica.state.keyed.all(KEYED_TABLE.brokerAdvertised, 0)).toHaveLength(3);
 });
 
-test("no address is written before every member knows the command", () => {
-  const featureLevels: Record<string, number> = { n3: 2 };
-  const cluster = SimCluster.ready({ featureLevels });
-  cluster.node(1).broker.advertise({ host: "n1", port: 9092 });
-  cluster.pass(3000);
-  expect(cluster.node(1).broker.kafkaBrokers("")).toEqual({ brokers: [], leaderId: -1 });
-  featureLevels["n3"] = FEATURE_LEVEL;
-  cluster.node(3).restart();
-  cluster.until(() => listOf(cluster.node(2)).length === 1);
-});
-
 test("a single node does not list the address that the log has from another cluster, as after a restore", () => {
   const node = SimNode.ready(simDisk());
   const row = {
@@ -127,35 +115,16 @@ test("a node is listed only for the listeners that it has now, under one number"
   });
   cluster.pass(3000);
   const silent = cluster.nodes.find((node) => node !== leader && node !== other) as SimMember;
-  const missing = [leader, other, silent].map(({ broker }) => broker.listenerGaps().missing);
+  const missing = [leader, other, silent].map(({ broker }) => broker.missingListeners());
   expect(missing).toEqual([["b"], [], ["a", "b"]]);
 
   other.restart();
   other.broker.advertise(named("moved", "a"));
   cluster.until(() => listOf(leader, "b").length === 0);
   expect(listOf(leader, "a")).toEqual(["1 a.leader:1", "2 a.moved:1"]);
-  expect(leader.broker.listenerGaps()).toEqual({ missing: [], pending: [] });
+  expect(leader.broker.missingListeners()).toEqual([]);
 
   other.broker.advertise({ ...named("moved", "a"), host: "moved", port: 1 });
   cluster.until(() => listOf(leader, "").length === 1);
-  expect([leader, silent].map(({ broker }) => broker.listenerGaps().missing)).toEqual([
-    [""],
-    ["a"],
-  ]);
-});
-
-test("a cluster stores named listeners only from level 5 on", () => {
-  const featureLevels: Record<string, number> = { n3: 4 };
-  const cluster = SimCluster.ready({ featureLevels });
-  const node = cluster.node(1);
-  node.broker.advertise({ ...named("n1", "a"), host: "n1", port: 9092 });
-  cluster.until(() => listOf(node).length === 1);
-  const rows = node.replica.state.keyed.all(KEYED_TABLE.brokerAdvertised, 0);
-  expect(rows.map(({ value }) => Object.keys(JSON.parse(decodeText(value))))).toEqual([
-    ["nodeId", "host", "port", "clusterId"],
-  ]);
-  expect([listOf(node, "a"), node.broker.listenerGaps().pending]).toEqual([[], ["a"]]);
-  featureLevels["n3"] = FEATURE_LEVEL;
-  cluster.node(3).restart();
-  cluster.until(() => listOf(cluster.node(2), "a").length === 1);
+  expect([leader, silent].map(({ broker }) => broker.missingListeners())).toEqual([[""], ["a"]]);
 });

@@ -139,15 +139,11 @@ describe("a reset", () => {
     ]);
   });
 
-  test("changes nothing as a dry run, and is refused until all members are upgraded", () => {
+  test("changes nothing as a dry run", () => {
     const { node, topic } = filled();
     const place = { topic: { id: topic, name: "t" }, group: "g", partition: undefined };
     const moved = node.good(node.broker.resetGroup({ ...place, to: "latest", isDryRun: true }));
     expect(moved[0]).toEqual({ partition: 0, committedOffset: 2, previousOffset: undefined });
     expect(committed(node, topic)).toEqual([]);
-
-    const old = SimNode.ready(simDisk(), { featureLevelMax: 1 });
-    old.topic("t", 3);
-    expect(old.refusal(reset(old, "earliest"))).toBe("upgrade_pending");
   });
 });

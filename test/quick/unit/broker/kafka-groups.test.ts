@@ -276,7 +276,6 @@ test("a deposed leader sends waiting members elsewhere, and the next one has the
   const cluster = SimCluster.ready();
   cluster.topic("t");
   const old = cluster.leader();
-  cluster.until(() => old.broker.featureLevel >= 4);
   granted(cluster.wait(old.broker.kafkaGroups.commit(OUTSIDER, [position(5, "note")])));
   const member = {
     ...OUTSIDER,
@@ -293,30 +292,23 @@ test("a deposed leader sends waiting members elsewhere, and the next one has the
   expect(next?.positions("g")).toEqual([position(5, "note")]);
 });
 
-test.each([
-  [3, "invalidGroupId"],
-  [4, "none"],
-])("at level %d, a commit for an empty or a long name gets %s", (featureLevelMax, error) => {
-  const { node, join, commit } = setUp({}, { featureLevelMax });
+test("a commit may have an empty or a long name", () => {
+  const { node, join, commit } = setUp();
   const names = ["", "g".repeat(1020)];
   for (const group of names)
-    expect(errorOf(commit({ ...OUTSIDER, group }, position(1)))).toBe(error);
+    expect(errorOf(commit({ ...OUTSIDER, group }, position(1)))).toBe("none");
   for (const group of ["g".repeat(1021), "é".repeat(511), "\0g"])
     expect(errorOf(commit({ ...OUTSIDER, group }, position(1)))).toBe("invalidGroupId");
   expect(errorOf(node.wait(join("a", { group: "" })))).toBe("invalidGroupId");
-  expect(errorOf(node.wait(join("a", { group: names[1]! })))).toBe(error);
+  expect(errorOf(node.wait(join("a", { group: names[1]! })))).toBe("none");
   const { kafkaGroups } = node.crashed().broker;
-  for (const group of names)
-    expect(kafkaGroups.positions(group)).toEqual(error === "none" ? [position(1)] : []);
+  for (const group of names) expect(kafkaGroups.positions(group)).toEqual([position(1)]);
 });
 
-test.each([
-  [3, "unknownMemberId"],
-  [4, "groupIdNotFound"],
-])("at level %d, a member's commit for an unknown group gets %s", (featureLevelMax, error) => {
-  const { commit } = setUp({}, { featureLevelMax });
+test("a member's commit for an unknown group gets groupIdNotFound", () => {
+  const { commit } = setUp();
   const member = { ...OUTSIDER, generation: 1, memberId: "m" };
-  expect(errorOf(commit(member, position(1)))).toBe(error);
+  expect(errorOf(commit(member, position(1)))).toBe("groupIdNotFound");
   granted(commit(OUTSIDER, position(1)));
   expect(errorOf(commit(member, position(2)))).toBe("unknownMemberId");
 });

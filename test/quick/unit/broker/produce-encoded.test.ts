@@ -102,7 +102,6 @@ test("a batch that cannot be stored is refused by name, and leaves the sequence 
   expect(answers(node, {}, { topicId: 9 }, { partition: 2 }, late, { sequence: 1 })).toEqual([
     ...[0, "topic_not_found", "partition_not_found", "event_time_ahead", 1],
   ]);
-  expect(answers(start({ featureLevelMax: 2 }), {})).toEqual(["upgrade_pending"]);
 });
 
 test("producers are known after a crash, from the log and from a base, and go with their topic", () => {

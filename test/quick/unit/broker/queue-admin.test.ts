@@ -248,15 +248,3 @@ describe.each([true, false])("a discard, in a queue with order by key %p,", (isO
     expect(discard(jobs, { offset: 7 }).discarded).toBe(0);
   });
 });
-
-test("nothing is steered while a node of an older version may be in the cluster", () => {
-  const jobs = new Jobs({}, 1, NO_LIMIT, { featureLevelMax: 3 });
-  const { node } = jobs;
-  const set = (settings) => node.broker.queues.set({ ...QUEUE, settings, from: "earliest" });
-  expect([
-    node.refusal(set({ timeoutMs: 1000 })),
-    node.refusal(set({ rate: { max: 1, perMs: 1000 } })),
-    node.refusal(pausing(jobs, true)),
-    node.refusal(discarding(jobs, { offset: 0 })),
-  ]).toEqual(Array(4).fill("upgrade_pending"));
-});

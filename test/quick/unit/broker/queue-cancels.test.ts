@@ -44,7 +44,6 @@ function drain(jobs) {
 
 describe.each([
   ["with marks", {}, 3],
-  ["below their feature level", { featureLevelMax: 6 }, 0],
   ["without room for marks", { broker: { cancelMarksMax: 0 } }, 0],
 ])("%s,", (_, options, marks) => {
   test.each([{}, KEYED])("simultaneous cancellations take each job once in %j", (settings) => {

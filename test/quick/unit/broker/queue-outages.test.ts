@@ -138,13 +138,6 @@ test("a full disk uses up no lease", () => {
   expect(jobs.settle("ack", lease)).toBe("acked");
 });
 
-test("the extension works at a low feature level", () => {
-  const options = { featureLevelMax: 2 };
-  const { jobs, lease } = running({}, 1, options);
-  restart(jobs, OUTAGE_MS, options);
-  expect(jobs.settle("ack", lease)).toBe("acked");
-});
-
 test("repeated restarts of an idle log do not keep a dead worker's lease", () => {
   const { jobs } = running();
   for (let i = 0; i < 8; i++) {

@@ -106,21 +106,9 @@ describe("the limit of dead jobs", () => {
     expect(warnings(jobs)[0]?.message).toContain("ayder queue retry jobs g");
   });
 
-  test("does not count what an older version has forgotten, with or without a dead-letter topic", () => {
-    const jobs = new Jobs({}, 1, undefined, { featureLevelMax: 6 });
+  test("counts its kept jobs with or without a dead-letter topic", () => {
+    const jobs = new Jobs({}, 1);
     kill(jobs, 2);
-    const queue = queueOf(jobs);
-    const position = { ...queue.positionOf(0), deadCount: 7 };
-    jobs.node.broker.replica.writes.add({
-      kind: "queueAdvanced",
-      queueId: queue.id,
-      partition: 0,
-      ...position,
-    });
-    pass(jobs);
-    jobs.node = jobs.node.crashed({ featureLevelMax: 7 });
-    pass(jobs);
-    expect(jobs.status()).toMatchObject({ dead: 2, deadTotal: 7 });
 
     set(jobs, { deadLetter: "dead" });
     kill(jobs, 1);

@@ -255,19 +255,6 @@ test("a redriven job waits for the job of its key that a worker has, also after 
   expect(jobs.offsets()).toEqual([0]);
 });
 
-test("while a node of the cluster is older, a redrive appends marked copies and takes no filter", () => {
-  const jobs = new Jobs({ deadLetter: "dead" }, 1, NO_LIMIT, { featureLevelMax: 2 });
-  const other = addQueue(jobs, "jobs", "other");
-  jobs.put("job");
-  finish(jobs, "ack", other);
-  finish(jobs, "reject");
-  const request = { topic: "dead", max: 1, only: { group: "g" }, mayWrite: () => true };
-
-  expect(jobs.node.refusal(jobs.node.broker.queues.resend(request))).toBe("upgrade_pending");
-  expect(redrive(jobs)).toMatchObject({ redriven: 1, copied: 1 });
-  expect([finish(jobs, "ack", other), finish(jobs, "ack")]).toEqual([[], [1]]);
-});
-
 test.each(["earliest", "latest"] as const)(
   "the letter of a deleted queue goes once to the queue that replaces it from the %s job",
   (from) => {

@@ -257,16 +257,6 @@ test("the largest record that a topic accepts also fires with the previous due t
   expect(scene.fired(0, previous)).toEqual([Number.NaN, scene.fired(0)[0]]);
 });
 
-test("at level 4, a pause and an end are refused, and firings stay as they were", () => {
-  const scene = new Scene({ featureLevelMax: 4 });
-  scene.set(EVERY_SECOND);
-
-  expect(scene.administer("pause")).toBe("upgrade_pending");
-  expect(scene.set(EVERY_SECOND, { untilMs: scene.now })).toBe("upgrade_pending");
-  scene.pass(2200);
-  expect(scene.fired(0, previous)).toEqual([Number.NaN, Number.NaN]);
-});
-
 test("another record keeps the due times, and another timing begins anew", () => {
   const scene = new Scene();
   const start = scene.now;
@@ -390,10 +380,6 @@ test("at the limit of memory, a transaction can replace one timer with another",
   expect(scene.change(cancel, setting("t", "m", timing))).toBe(true);
 });
 
-test("below their feature level, schedules are refused", () => {
-  expect(new Scene({ featureLevelMax: 3 }).set(EVERY_SECOND)).toBe("upgrade_pending");
-});
-
 test("fired timers shrink before a new one is refused, and still recognise a repeat", () => {
   const scene = new Scene({ brokerLimits: { scheduleBytesMax: 2000 } });
   const atMs = scene.now;
@@ -480,30 +466,24 @@ test("a request reads the usage of scopes once, and looks at a bounded number of
 });
 
 // A fired timer counts 176 bytes here, and 82 in its short form.
-test.each([
-  [4, 44, 45],
-  [5, 93, 96],
-])(
-  "at level %d, the table is full from %d fired timers, and takes %d",
-  (featureLevelMax, fullFrom, taken) => {
-    const scene = new Scene({ featureLevelMax, brokerLimits: { scheduleBytesMax: 8000 } });
-    const timing = { kind: "at", atMs: scene.now } as const;
-    const set = (topic: string, i: number) =>
-      scene.change(setting(topic, `${i}`.padStart(60, "0"), timing));
-    const gone = { id: scene.node.topic("gone"), name: "gone" };
-    for (let i = 0; i < 5; i++) set("gone", i);
+test("the table is full from 93 fired timers, and takes 96", () => {
+  const scene = new Scene({ brokerLimits: { scheduleBytesMax: 8000 } });
+  const timing = { kind: "at", atMs: scene.now } as const;
+  const set = (topic: string, i: number) =>
+    scene.change(setting(topic, `${i}`.padStart(60, "0"), timing));
+  const gone = { id: scene.node.topic("gone"), name: "gone" };
+  for (let i = 0; i < 5; i++) set("gone", i);
+  scene.pass(150);
+  scene.node.good(scene.node.broker.deleteTopic(gone));
+
+  const full: boolean[] = [];
+  while (full.length < 200 && set("t", full.length) === true) {
     scene.pass(150);
-    scene.node.good(scene.node.broker.deleteTopic(gone));
+    full.push([...scene.node.broker.shares.limits()].some(isFull));
+  }
 
-    const full: boolean[] = [];
-    while (full.length < 200 && set("t", full.length) === true) {
-      scene.pass(150);
-      full.push([...scene.node.broker.shares.limits()].some(isFull));
-    }
-
-    expect([full.indexOf(true) + 1, full.length]).toEqual([fullFrom, taken]);
-  },
-);
+  expect([full.indexOf(true) + 1, full.length]).toEqual([93, 96]);
+});
 
 test("a log clock that is ahead is a problem", () => {
   const scene = new Scene();

@@ -92,7 +92,6 @@ function three() {
   const cluster = SimCluster.ready();
   const topicId = cluster.topic("t", 2);
   const old = cluster.leader();
-  cluster.until(() => old.broker.featureLevel >= 4);
   const others = cluster.followers();
   /** Waits for the leader that follows the isolated one. */
   const heir = (): Broker => {
@@ -261,29 +260,6 @@ test("members go on while the disk has no space at all, and are stored afterward
   const { broker } = node.crashed();
   expect(broker.kafkaGroups.heartbeat(member)).toBeUndefined();
   expect(broker.groupMembers.list(topicId, "h")).toMatchObject([{ partitions: [0, 1] }]);
-});
-
-test("groups are stored when the feature level rises, and not before", () => {
-  const { node, topicId } = single({ featureLevelMax: 3 });
-  const member = form(node, node.broker, "a");
-  expect(ask(node.broker, topicId, "w").confirmed).toBeUndefined();
-  pass(node, 100);
-  expect(rowBytes(node)).toBe(0);
-
-  node.broker.replica.writes.propose([{ kind: "featureLevel", level: 4 }]);
-  node.rest();
-  pass(node, 100);
-  const { broker } = node.crashed({ featureLevelMax: 4 });
-  expect(broker.kafkaGroups.heartbeat(member)).toBeUndefined();
-  expect(broker.groupMembers.list(topicId, "h")).toMatchObject([{ partitions: [0, 1] }]);
-});
-
-test("the first leader after an upgrade holds partitions back for a session, and later ones do not", () => {
-  const { node, topicId } = single({ featureLevelMax: 3 });
-  const upgraded = node.restarted({ featureLevelMax: 4 });
-  expect(ask(upgraded.broker, topicId, "w").partitions).toEqual([]);
-  pass(upgraded, SESSION_MS);
-  expect(ask(upgraded.restarted().broker, topicId, "v").partitions).toEqual([0, 1]);
 });
 
 test("an HTTP member keeps its partitions, and commits the page of the last leader", () => {

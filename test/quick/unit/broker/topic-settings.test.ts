@@ -40,21 +40,6 @@ test("the topics of a request go into one entry, and a refused one does not stop
   ]);
 });
 
-test("below the feature level, settings and traits are refused, and retention is not", () => {
-  const node = SimNode.ready(simDisk(), { featureLevelMax: 2 });
-  const topicId = node.topic("t");
-  const refused = [{ ok: false, error: { code: "upgrade_pending" } }];
-
-  const crc = { name: "u", partitions: 1, partitioner: "crc32" } as const;
-  expect(node.good(node.broker.createTopics([crc]))).toMatchObject(refused);
-  expect(configure(node, "t", { "segment.ms": "9" })).toMatchObject(refused);
-  expect(configure(node, "t", { "retention.ms": "9" })).toMatchObject([{ ok: true }]);
-  const traits = traitsOf(true, false, -1);
-  expect(node.refusedProduce(topicId, "", { traits })).toBe("upgrade_pending");
-  expect(sendBatch(node, topicId, 5)?.code).toBe("upgrade_pending");
-  expect(node.outcome(sendTransaction(node, 5))).toMatchObject({ refused: refused[0]?.error });
-});
-
 const timed = (eventTimeMs: number) => ({
   partition: 0,
   key: undefined,

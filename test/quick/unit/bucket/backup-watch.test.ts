@@ -123,12 +123,9 @@ test("followers stop holding when their leader is fenced", () => {
   cluster.until(() => cluster.nodes.flatMap(heldBy).length === 0);
 });
 
-test.each([
-  ["has no bucket", { without: ["n1"] }],
-  ["is of an older version", { featureLevels: { n1: 3 } }],
-])("followers hold nothing for a leader that %s", (_, options) => {
+test("followers hold nothing for a leader that has no bucket", () => {
   const tuning = { checkIntervalMs: 1000 };
-  const { cluster } = new BucketCluster({ ...options, priorities: [200, 100, 100], tuning });
+  const { cluster } = new BucketCluster({ without: ["n1"], priorities: [200, 100, 100], tuning });
   cluster.until(() => cluster.leader().id === "n1");
   cluster.topic("t");
   cluster.pass(1500);

@@ -184,8 +184,8 @@ test("a rebuild that finds no room is repeated", () => {
   expect(scene.said("index_rebuilt")).toEqual([named("index")]);
 });
 
-test("a base that comes back damaged replaces no delta, also without a copy", () => {
-  const node = SimNode.ready(simDisk(), { limits, featureLevelMax: 5 });
+test("a base that comes back damaged replaces no delta", () => {
+  const node = SimNode.ready(simDisk(), { limits });
   const topic = node.topic("t");
   for (const text of TEXTS) node.produce(topic, text);
   const { files } = node.disk;

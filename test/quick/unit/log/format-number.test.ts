@@ -16,6 +16,7 @@ import {
 } from "../../../../src/engine/log/mod.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
+import { diskOf } from "../../../releases/disk.ts";
 import { repairOf } from "../../../support/log/repair.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
@@ -46,27 +47,30 @@ function filled(options: SimNodeOptions = {}): SimNode {
 }
 
 test.each([
-  [5, 4, 5, 3],
-  [6, 7, 7, 7],
-])("at level %d a directory and its backup have format %d", (level, format, extended, restored) => {
-  const { files } = filled({ featureLevelMax: level }).disk;
-  const target = simDisk(2).files;
-  const restore = new Restore(target, { nodeId: "n", randomId: () => "a".repeat(32) });
-  new BackupParser(restore).feed(backup(files));
-  restore.finish();
+  ["0.3.0", 4, 5, 3],
+  ["0.6.0", 7, 7, 7],
+])(
+  "a directory of %s and its backup have format %d",
+  async (version, format, extended, restored) => {
+    const { files } = await diskOf(version);
+    const target = simDisk(2).files;
+    const restore = new Restore(target, { nodeId: "n", randomId: () => "a".repeat(32) });
+    new BackupParser(restore).feed(backup(files));
+    restore.finish();
 
-  expect(formatOf(files)).toBe(format);
-  expect(backup(files).readUint32LE(8)).toBe(format);
-  expect(backup(files, true).readUint32LE(8)).toBe(extended);
-  expect(verify(backup(files, true)).head.format).toBe(format);
-  expect(formatOf(target)).toBe(restored);
-});
+    expect(formatOf(files)).toBe(format);
+    expect(backup(files).readUint32LE(8)).toBe(format);
+    expect(backup(files, true).readUint32LE(8)).toBe(extended);
+    expect(verify(backup(files, true)).head.format).toBe(format);
+    expect(formatOf(target)).toBe(restored);
+  },
+);
 
 test.each(["restarted", "crashed"] as const)(
   "no log has level 6 before its directory has format 7, if the node is %s at any step",
-  (end) => {
+  async (end) => {
     for (let steps = 1, isDone = false; !isDone; steps++) {
-      const disk = filled({ featureLevelMax: 5 }).disk.reopened();
+      const disk = await diskOf("0.3.0");
       const node = new SimNode(disk, { limits });
       disk.crashAfterPrimitives(steps);
       try {
@@ -76,7 +80,7 @@ test.each(["restarted", "crashed"] as const)(
         if (!(error instanceof SimCrash)) throw error;
       }
       if (end === "crashed") disk.crash();
-      const next = new SimNode(disk.reopened(), { limits, featureLevelMax: 5 });
+      const next = new SimNode(disk.reopened(), { limits });
       if (next.replica.state.featureLevel > 5) expect(formatOf(next.disk.files)).toBe(7);
     }
   },
@@ -84,17 +88,17 @@ test.each(["restarted", "crashed"] as const)(
 
 test("the format does not fall when the first file is compressed", () => {
   const compressing = { ...limits, compresses: true, compressAgeMs: 1000 };
-  const node = filled({ featureLevelMax: 5 }).restarted({ limits: compressing });
+  const node = filled().restarted({ limits: compressing });
   node.until(() => node.replica.log.counts.compression.compressed > 0);
 
   expect(formatOf(node.disk.files)).toBe(7);
 });
 
 test.each([
-  [5, 4],
-  [6, 7],
-])("at level %d a repair gives a lost meta.json format %d", (level, format) => {
-  const { files } = filled({ featureLevelMax: level }).disk;
+  ["0.3.0", 4],
+  ["0.6.0", 7],
+])("a repair gives a lost meta.json of %s format %d", async (version, format) => {
+  const { files } = await diskOf(version);
   for (const name of [META_FILE, `${META_FILE}.copy`]) files.remove(name);
   repairOf(files).apply();
 

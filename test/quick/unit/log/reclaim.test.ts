@@ -161,12 +161,12 @@ test("a rewrite whose new archive comes back damaged is reported, and repeated",
   expect(node.texts(kept)).toEqual(["kept"]);
 });
 
-test("the scrub finds a damaged base without a copy, and stops the node", () => {
+test("the scrub finds a damaged base whose copy is damaged too, and stops the node", () => {
   const limits = { ...LIMITS, scrubPassMs: 1000 };
-  const node = SimNode.ready(simDisk(), { limits, featureLevelMax: 5 });
+  const node = SimNode.ready(simDisk(), { limits });
   waste(node, node.topic("flow"), 3);
   const name = node.disk.files.list().find((one) => one.endsWith(".base")) ?? "";
-  node.disk.corruptSyncedSector(name, 0);
+  for (const one of [name, name.replace(".base", ".copy")]) node.disk.corruptSyncedSector(one, 0);
 
   expect(() => pass(node, 100)).toThrow(name);
 });

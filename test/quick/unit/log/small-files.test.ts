@@ -23,6 +23,7 @@ import {
   setAside,
   writeState,
 } from "../../../../src/engine/log/recovery/identity.ts";
+import { diskOf } from "../../../releases/disk.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 
@@ -148,8 +149,8 @@ test.each(FIRST)("with both copies of %s damaged, a start refuses and changes no
   expect(contents(files)).toEqual(before);
 });
 
-test("there are no copies and no revisions below format 7, and they come with it", () => {
-  const { files } = filled({ featureLevelMax: 5 }).disk;
+test("there are no copies and no revisions below format 7, and they come with it", async () => {
+  const { files } = await diskOf("0.5.0");
   expect(present(files)).toEqual(FIRST);
   for (const name of FIRST)
     expect(Buffer.from(readWhole(files, name)!).includes("revision")).toBe(false);

@@ -1,15 +1,18 @@
 // The handshake between two nodes: which connections each side accepts. The tests use no sockets.
 
 import { describe, expect, test } from "bun:test";
+import { version } from "../../../../package.json";
 import {
   DiallerHandshake,
   type HandshakeInput,
   type HandshakeStep,
   ListenerHandshake,
+  OLDEST_PEER,
 } from "../../../../src/adapters/peers/handshake.ts";
 import { encodeWord, type Word, WordReader } from "../../../../src/adapters/peers/hello.ts";
 import { ClusterKey } from "../../../../src/adapters/peers/keys.ts";
 import { helloOf } from "../../../suites/transport.ts";
+import { RELEASES } from "../../../support/process/releases.ts";
 
 const key = new ClusterKey("a secret");
 
@@ -85,6 +88,35 @@ test("with TLS, neither proofs of the secret nor authentication tags are used", 
 
   expect(dialler).toMatchObject({ kind: "done", session: undefined });
   expect(listener).toMatchObject({ kind: "done", session: undefined });
+});
+
+test.each([
+  ["0.8.0", 8, true],
+  ["0.9.0", 7, true],
+  [undefined, 0, true],
+  ["0.9.0", 8, false],
+  ["0.10.0", 8, false],
+  ["0.11.0-rc.1", 12, false],
+  ["1.0.0", 20, false],
+  // A node that has no cluster yet.
+  [undefined, 8, false],
+])("a peer of %s with level %d is too old: %p", (version, featureLevel, isTooOld) => {
+  const old = (id) => ({ me: { ...helloOf(id), version, featureLevel } });
+  const detail = expect.stringMatching(/roll all nodes to 0.9.0 and unset .* or stop all nodes/);
+  const expected = isTooOld ? { reason: "other_version", detail } : { kind: "done" };
+
+  expect(meet(old("dialler"), {}).listener).toMatchObject(expected);
+  const dialler = new DiallerHandshake(inputOf("dialler"), "listener");
+  const hello = { ...old("listener").me, ...range(1, 1), to: "dialler", nonce: new Uint8Array(32) };
+  const { word, body } = wordOf(encodeWord({ kind: "hello", hello }));
+  expect(dialler.receive(word, body)).toMatchObject(isTooOld ? expected : { kind: "reply" });
+});
+
+test("the oldest peer is the previous minor release, and none before 0.9.0", () => {
+  const [major, minor] = version.split(".");
+  const earlier = RELEASES.findLast((one) => !one.version.startsWith(`${major}.${minor}.`));
+  const first = earlier.version.replace(/\d+$/, "0");
+  expect(OLDEST_PEER).toBe(["0.9.0", first].sort(Bun.semver.order)[1]);
 });
 
 const range = (minimum: number, maximum: number) => ({ versions: { minimum, maximum } });

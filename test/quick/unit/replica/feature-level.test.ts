@@ -3,48 +3,39 @@
 import { expect, test } from "bun:test";
 import { FatalError } from "../../../../src/base/lib/fatal.ts";
 import { FEATURE_LEVEL } from "../../../../src/base/model/features.ts";
+import { diskOf } from "../../../releases/disk.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const levelsOf = (cluster: SimCluster): number[] =>
   cluster.live().map(({ replica }) => replica.state.featureLevel);
 
-test("the feature level rises when the last member is upgraded, and only then can a topic get more partitions", () => {
-  const featureLevels: Record<string, number> = { n1: 0, n2: 0, n3: 0 };
+test("the feature level rises when the last member is upgraded", () => {
+  const featureLevels = { n1: 8, n2: 8, n3: 8 };
   const cluster = SimCluster.ready({ featureLevels });
-  const topic = cluster.topic("t", 2);
-  const grow = () => cluster.leader().broker.createTopic({ name: "t", partitions: 3 });
-  cluster.produce(topic, "old");
-  expect(cluster.refusal(grow())).toBe("upgrade_pending");
 
-  const [first, second] = cluster.followers();
-  for (const node of [first, second, cluster.leader()]) {
-    expect(levelsOf(cluster)).toEqual([0, 0, 0]);
-    expect(cluster.refusal(grow())).toBe("upgrade_pending");
+  for (const node of [...cluster.followers(), cluster.leader()]) {
+    expect(levelsOf(cluster)).toEqual([8, 8, 8]);
     featureLevels[node.id] = FEATURE_LEVEL;
     node.restart();
     cluster.settle();
   }
-  cluster.until(() => levelsOf(cluster).every((level) => level === FEATURE_LEVEL));
 
-  expect(cluster.good(grow())).toMatchObject({ partitions: 3, differs: [] });
-  cluster.produce(topic, "new", { partition: 2 });
-  cluster.settle();
-  for (const { broker } of cluster.live()) expect(broker.topic("t")?.partitions).toBe(3);
+  cluster.until(() => levelsOf(cluster).every((level) => level === FEATURE_LEVEL));
 });
 
 test("an unfinished upgrade can be rolled back", () => {
-  const featureLevels: Record<string, number> = { n1: 0, n2: 0, n3: 0 };
+  const featureLevels: Record<string, number> = { n1: 8, n2: 8, n3: 8 };
   const cluster = SimCluster.ready({ featureLevels });
   const upgraded = cluster.followers();
-  for (const level of [FEATURE_LEVEL, 0])
+  for (const level of [FEATURE_LEVEL, 8])
     for (const node of upgraded) {
       featureLevels[node.id] = level;
       node.restart();
       cluster.settle();
     }
 
-  expect(levelsOf(cluster)).toEqual([0, 0, 0]);
+  expect(levelsOf(cluster)).toEqual([8, 8, 8]);
 });
 
 test("a log with a higher feature level than this version supports is refused, during operation and at startup", () => {
@@ -59,18 +50,8 @@ test("a log with a higher feature level than this version supports is refused, d
   expect(() => node.crashed()).toThrow(/Start the newer version/);
 });
 
-test("the data directory records that older versions cannot read its log", () => {
-  const node = SimNode.ready(simDisk(), { featureLevelMax: 0 });
-  expect(node.replica.consensus.identity.meta.format).toBe(3);
-
-  const again = node.restarted();
-  again.rest();
-
-  expect(again.restarted().replica.consensus.identity.meta.format).toBe(7);
-});
-
 test("a lone voter does not raise the feature level above that of its learner", () => {
-  const featureLevels: Record<string, number> = { n1: 0, n2: 0 };
+  const featureLevels: Record<string, number> = { n1: 8, n2: 8 };
   const cluster = SimCluster.ready({ voters: 1, spares: 1, featureLevels });
   const voter = cluster.leader();
   cluster.node(2).start();
@@ -80,5 +61,20 @@ test("a lone voter does not raise the feature level above that of its learner", 
   voter.restart();
   cluster.settle();
 
-  expect(levelsOf(cluster)).toEqual([0, 0]);
+  expect(levelsOf(cluster)).toEqual([8, 8]);
+});
+
+test("a log of a lower level is neither read nor written before it has risen", async () => {
+  const node = new SimNode(await diskOf("0.3.0"));
+  const { replica, broker } = node;
+  expect(broker.featureLevel).toBe(3);
+
+  node.until(() => {
+    if (broker.featureLevel < 8)
+      expect([replica.isReady, replica.isLeading]).toEqual([false, false]);
+    return replica.isLeading;
+  });
+
+  expect(broker.featureLevel).toBe(FEATURE_LEVEL);
+  expect(node.restarted().replica.consensus.identity.meta.format).toBe(7);
 });

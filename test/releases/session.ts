@@ -6,13 +6,13 @@ import { SMALL_SEGMENTS } from "../support/process/node.ts";
 
 export const HOUR_MS = 3_600_000;
 export const HOOK_SECRET = "the-secret-of-the-hook";
-/** It may write only the topics `scoped.*`. */
+/** It may write only two topics. */
 export const SCOPED_TOKEN = "token-with-a-scope";
 
 export const SETTINGS: Readonly<Record<string, string>> = {
   ...SMALL_SEGMENTS,
   RF_KAFKA_ADDR: "127.0.0.1:0",
-  RF_BEARER_TOKENS: `dev,${SCOPED_TOKEN}@write=scoped.*`,
+  RF_BEARER_TOKENS: `dev,${SCOPED_TOKEN}@write=early.scopedTransactions+late.scopedTransactions`,
   RF_HOOKS: JSON.stringify({ github: { topic: "hooked", scheme: "github", secret: HOOK_SECRET } }),
 };
 

@@ -53,9 +53,10 @@ for (const version of versionsWith("node"))
       await using node = await serveInProcess(version, diskWith(folder("directory")));
       expectAnswers(await examine(node.session, notes, true), answers);
       if (!isSince(version, "0.2.0") || isSince(version, "0.6.0")) return;
-      // These releases counted a job that they had dropped.
-      const queue = await node.session.ask("/broker/groups/early.orderedQueue/mailer");
-      expect(queue).toMatchObject({ dead: 0 });
+      // These releases counted a job that they had dropped. It must not return with a dead-letter topic.
+      const queue = "/broker/groups/early.orderedQueue/mailer";
+      await node.session.put(queue, { mode: "queue", order: "key", dead_letter: "letters" });
+      expect(await node.session.ask(queue)).toMatchObject({ dead_letter: "letters", dead: 0 });
     });
 
     test("its backup is restored whole", async () => {

@@ -78,11 +78,11 @@ export const producer: Part<number> = {
 type Sender = Awaited<ReturnType<typeof transactor>>["sender"];
 
 /** A committed, an aborted and a committed transaction, and one that stays open. */
-const transactionsOf = (prefix: string, token?: string): Part<Sender> => ({
+const transactionsOf = (token?: string): Part<Sender> => ({
   since: "0.3.0",
   async write(node, name) {
-    const client = await connectTo(node, prefix + name, token);
-    const one = await transactor(() => client, prefix + name);
+    const client = await connectTo(node, name, token);
+    const one = await transactor(() => client, name);
     for (const [sequence, end] of ["commit", "abort", "commit", "open"].entries()) {
       const errors = [await one.open(), await one.send(sequence, end), await one.move(sequence)];
       if (end !== "open") errors.push(await one.end(end === "commit"));
@@ -93,8 +93,8 @@ const transactionsOf = (prefix: string, token?: string): Part<Sender> => ({
   async read(node, name) {
     const client = await node.kafka(token);
     return {
-      records: await committedRecords(client, prefix + name),
-      position: await positionOf(client, prefix + name),
+      records: await committedRecords(client, name),
+      position: await positionOf(client, name),
     };
   },
   /**
@@ -108,6 +108,7 @@ const transactionsOf = (prefix: string, token?: string): Part<Sender> => ({
     await produce(client, id, [{ value: "plain" }]);
     const before = await values();
     const old = await transactor(() => client, id, { sender });
+    const more = [await old.open(), await old.send(4, "more")];
     const commit = await old.end(true);
     expect(commit === 0, `The commit gets ${commit}`).toBe(node.since("0.4.0"));
     const renewed = await client.ask(INIT_PRODUCER_ID, { ...sender, timeoutMs: 60_000 }, 4);
@@ -116,13 +117,13 @@ const transactionsOf = (prefix: string, token?: string): Part<Sender> => ({
     const errors = [await next.open(), await next.send(0, "next"), await next.end(true)];
     expect([renewed.error, ...errors]).toEqual([0, 0, 0, 0]);
     expect([CODE.invalidProducerEpoch, CODE.producerFenced]).toContain(await old.open());
-    return { before, commit, after: await values(), position: await positionOf(client, id) };
+    return { before, more, commit, after: await values(), position: await positionOf(client, id) };
   },
 });
 
-export const transactions = transactionsOf("");
+export const transactions = transactionsOf();
 /** An id belongs to the scope of its token, whose stored form has changed over the releases. */
-export const scopedTransactions = transactionsOf("scoped.", SCOPED_TOKEN);
+export const scopedTransactions = transactionsOf(SCOPED_TOKEN);
 
 /** A group with a member and a position. */
 export const group: Part<{ group: string; memberId: string; generation: number }> = {

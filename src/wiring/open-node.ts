@@ -39,7 +39,6 @@ export async function openNode(
 /** Locks the data directory and opens the disk backend for it. */
 export async function openData(config: Config, logger: Logger) {
   const lock = lockDirectory(config.dataDir);
-  if (lock.guard !== "flock") logger.warn("weak_lock", { guard: lock.guard });
   if (lock.isOpenToOthers)
     logger.warn("data_directory_writable", {
       message: `Other users can write to ${config.dataDir} and change the stored data. Run: chmod 700 ${config.dataDir}`,

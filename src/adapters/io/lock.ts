@@ -21,14 +21,10 @@ const EWOULDBLOCK = 11;
 /** Write permission for a file's group and for all others. */
 const WRITABLE_BY_OTHERS = 0o022;
 
-/** A data directory that this process has locked. */
+type Locks = ReturnType<Platform["locks"]>;
+
+/** A data directory that this process has locked. The kernel releases the lock when the process ends, for any reason. */
 export interface DirectoryLock {
-  /**
-   * How the data directory is locked. `flock`: the kernel keeps other processes out, and releases the lock when this
-   * process ends, for any reason. `pid`: libc cannot be called here, so only the process id in the lock file was checked.
-   * That does not detect processes of another container, nor two that start at the same moment, and deserves a warning.
-   */
-  readonly guard: "flock" | "pid";
   /** Whether other users of the machine may write to the data directory: they could replace any file of the log. */
   readonly isOpenToOthers: boolean;
   /** Releases the lock on the data directory. */
@@ -38,10 +34,10 @@ export interface DirectoryLock {
 /**
  * Creates the data directory if needed (mode 0700) and locks it for this process.
  * The lock is on an open file named `lock`, which remains when the process ends. It contains the process id.
- * @param load For tests: returns libc, or throws where it cannot be called.
  * @throws FatalError `data_locked` when another process holds the lock, `data_unusable` when the directory cannot be created or locked.
  */
-export function lockDirectory(directory: string, load = platform.locks): DirectoryLock {
+export function lockDirectory(directory: string): DirectoryLock {
+  const locks = locksFor(directory);
   let descriptor: number;
   try {
     mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
@@ -56,15 +52,29 @@ export function lockDirectory(directory: string, load = platform.locks): Directo
     );
   }
   try {
-    const guard = take(directory, descriptor, load);
+    take(directory, descriptor, locks);
     note(descriptor);
     const isOpenToOthers = (statSync(directory).mode & WRITABLE_BY_OTHERS) !== 0;
-    return { guard, isOpenToOthers, release: () => closeSync(descriptor) };
+    return { isOpenToOthers, release: () => closeSync(descriptor) };
   } catch (error) {
     closeSync(descriptor);
     if (error instanceof FatalError) throw error;
     const { message } = asFileError(error, `lock the data directory ${directory}`);
     throw new FatalError("data_unusable", message, { cause: error });
+  }
+}
+
+/** Nothing can stand in for flock(2): a process id shows neither a process of another container, nor one that starts just now. */
+function locksFor(directory: string): Locks {
+  try {
+    return platform.locks();
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    throw new FatalError(
+      "data_unusable",
+      `Cannot lock the data directory ${directory}, because this process cannot call flock. That needs the JIT compiler: remove systemd's MemoryDenyWriteExecute= and LimitAS=, or the shell's ulimit -v. ${why}`,
+      { cause: error },
+    );
   }
 }
 
@@ -87,7 +97,7 @@ export function isLocked(directory: string): boolean {
   let descriptor: number | undefined;
   try {
     descriptor = openSync(join(directory, LOCK_NAME), "r");
-    take(directory, descriptor, platform.locks);
+    take(directory, descriptor, platform.locks());
     return false;
   } catch (error) {
     return error instanceof FatalError && error.reason === "data_locked";
@@ -106,24 +116,14 @@ function note(descriptor: number): void {
   }
 }
 
-function take(directory: string, descriptor: number, load: Platform["locks"]): "flock" | "pid" {
+function take(directory: string, descriptor: number, locks: Locks): void {
   const holder = readFileSync(join(directory, LOCK_NAME), "utf8").trim();
-  let libc: ReturnType<typeof load>;
-  try {
-    libc = load();
-  } catch {
-    // Without libc, flock(2) cannot be called. Check only the process id in the lock file, and tell the caller that the
-    // lock is of this weaker kind.
-    if (isAnotherProcess(Number(holder))) throw lockedBy(directory, holder);
-    return "pid";
-  }
-  const result = libc.lockExclusive(descriptor);
+  const result = locks.lockExclusive(descriptor);
   if (result === -EWOULDBLOCK) throw lockedBy(directory, holder);
   if (result < 0) {
     const message = `Cannot lock the data directory ${directory}: ${errnoName(-result)}`;
     throw new FatalError("data_unusable", message);
   }
-  return "flock";
 }
 
 function lockedBy(directory: string, holder: string): FatalError {
@@ -132,14 +132,4 @@ function lockedBy(directory: string, holder: string): FatalError {
     "data_locked",
     `Cannot use the data directory ${directory}: ${who} holds it. Stop that process, or use another directory`,
   );
-}
-
-function isAnotherProcess(pid: number): boolean {
-  if (!Number.isSafeInteger(pid) || pid <= 0 || pid === process.pid) return false;
-  try {
-    return process.kill(pid, 0);
-  } catch (error) {
-    // EPERM means that the process with this id exists, but belongs to another user.
-    return (error as { readonly code?: string }).code === "EPERM";
-  }
 }

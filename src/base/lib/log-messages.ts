@@ -154,6 +154,4 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   unknown_frame: "Received a message of an unknown kind from another thread",
   waiting_for_peers: "Waiting for the other nodes to form a cluster",
   watch_cut_off: "Closed a watch of keys because its client stopped reading",
-  weak_lock:
-    "flock is not available: only a process id guards the data directory against a second node",
 };

@@ -48,7 +48,6 @@ test.if(process.platform === "linux" && hasTools("gcc"))(
     await using second = spawnNode(options);
     await second.exited;
     expect(second.lines.at(-1)).toMatchObject({ reason: "data_locked" });
-    expect(node.lines.map(({ event }) => event)).not.toContain("weak_lock");
 
     await node.kill("SIGKILL");
     await using again = await startNode(options);

@@ -5,8 +5,8 @@ import { lockDirectory } from "../../../src/adapters/io/mod.ts";
 import { FatalError } from "../../../src/base/lib/fatal.ts";
 
 try {
-  const { guard } = lockDirectory(process.argv[2] ?? "");
-  console.log(JSON.stringify({ guard }));
+  lockDirectory(process.argv[2] ?? "");
+  console.log(JSON.stringify({ isLocked: true }));
   for await (const _ of Bun.stdin.stream());
 } catch (error) {
   if (!(error instanceof FatalError)) throw error;

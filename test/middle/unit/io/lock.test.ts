@@ -1,12 +1,12 @@
-// Only one process can use a data directory. It is protected by a file lock of the kernel, or by a process id if
-// system calls are not available.
+// Only one process can use a data directory. It is protected by a file lock of the kernel.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { lockDirectory } from "../../../../src/adapters/io/mod.ts";
 import { FatalError } from "../../../../src/base/lib/fatal.ts";
 import { temporaryDirectory } from "../../../support/disk/real-disk.ts";
+import { runCommand, startNode } from "../../../support/process/node.ts";
 
 let directory: string;
 let clean: () => void;
@@ -15,13 +15,9 @@ beforeEach(() => {
 });
 afterEach(() => clean());
 
-const noLibc = (): never => {
-  throw new Error("No C here");
-};
-
 test("a second process is refused with the id of the first one, and accepted after the first one was killed", async () => {
   const holder = startHolder();
-  expect(await holder.firstLine()).toEqual({ guard: "flock" });
+  expect(await holder.firstLine()).toEqual({ isLocked: true });
 
   const refused = startHolder();
   const { reason, message } = await refused.firstLine();
@@ -32,7 +28,7 @@ test("a second process is refused with the id of the first one, and accepted aft
   holder.kill();
   await holder.exited;
   const next = startHolder();
-  expect(await next.firstLine()).toEqual({ guard: "flock" });
+  expect(await next.firstLine()).toEqual({ isLocked: true });
   next.kill();
   await next.exited;
 });
@@ -89,18 +85,22 @@ test("a directory that cannot be created is reported as unusable", () => {
   expect(refusalOf(() => lockDirectory(join(file, "data")))).toBe("data_unusable");
 });
 
-test("without system calls, the id of a running process keeps the directory locked, and that of an ended one does not", () => {
-  const path = join(directory, "lock");
-  writeFileSync(path, "1\n");
-  expect(refusalOf(() => lockDirectory(directory, noLibc))).toBe("data_locked");
+test("without the JIT compiler, a node and a repair refuse a directory, and name the cause", async () => {
+  const env = { BUN_JSC_useJIT: "0" };
+  await using node = await startNode({ dataDir: directory });
+  await node.kill("SIGTERM");
+  const files = readdirSync(directory);
 
-  // Write a process id to the lock file that is above the maximum of Linux, so no process can have it.
-  writeFileSync(path, "4194305\n");
-  const lock = lockDirectory(directory, noLibc);
+  for (const words of [
+    ["--port", "0", "--data", directory],
+    ["repair", directory],
+  ]) {
+    const { code, output } = await runCommand(words, { env, boundMs: 15_000 });
 
-  expect(lock.guard).toBe("pid");
-  expect(readFileSync(path, "utf8")).toBe(`${process.pid}\n`);
-  lock.release();
+    expect(code).toBe(10);
+    expect(output).toMatch(/JIT compiler.*MemoryDenyWriteExecute.*ulimit -v/);
+  }
+  expect(readdirSync(directory)).toEqual(files);
 });
 
 function refusalOf(act: () => void): string | undefined {

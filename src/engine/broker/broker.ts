@@ -19,7 +19,7 @@ import type { Result } from "../../base/lib/result.ts";
 import type { BatchRequest } from "../../base/model/batch.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
 import type { DeletionMarks } from "../../base/model/deletion-marks.ts";
-import type { Refusal } from "../../base/model/errors.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { KvWrite } from "../../base/model/kv.ts";
 import type { EncodedBatch, ProduceRequest } from "../../base/model/produce.ts";
 import { logIdOf } from "../../base/model/repair-commands.ts";
@@ -56,7 +56,7 @@ import { joinPool } from "./memory-owners.ts";
 import { Producer } from "./produce.ts";
 import { type BatchNote, BatchProducer } from "./produce-batch.ts";
 import { type QueueApi, Queues } from "./queues/queues.ts";
-import { whyNotReady } from "./readiness.ts";
+import { whyNotReady, whyStale } from "./readiness.ts";
 import type { RecordBatch, RecordSet } from "./record-batch.ts";
 import { type RecordRead, RecordReads } from "./record-reads.ts";
 import { RetentionPass } from "./retention-pass.ts";
@@ -111,6 +111,7 @@ export class Broker {
   readonly #keyReads: KeyReads;
   readonly #keyChanges: KeyChanges;
   readonly #transactions: Transactions;
+  #wasStale = false;
 
   constructor(
     replica: Replica,
@@ -183,6 +184,7 @@ export class Broker {
       relayed: (nodeId, message) => relay.told(nodeId, message),
       advertised: (nodeId, address) => this.#numbers.told(nodeId, address),
       tick: (isResting, later = atOnce) => {
+        this.#noteStale();
         if (!isResting) later(() => this.shares.pool.check());
         later(() => this.#keyValues.tick());
         this.retentionPass.step(later);
@@ -221,6 +223,25 @@ export class Broker {
     };
   }
 
+  /**
+   * The refusal of a client that would wait here, or take this node's data for all there is, while the node has lost the cluster or
+   * cannot follow it; undefined otherwise. Waiting readers are woken when that begins.
+   */
+  staleGate(): Refusal | undefined {
+    const reason = whyStale(this.replica);
+    if (reason === "") return undefined;
+    return refuse(
+      "not_ready",
+      `Node is not ready: ${reason}. Its data may be stale: use another node`,
+    );
+  }
+
+  #noteStale(): void {
+    const isStale = whyStale(this.replica) !== "";
+    if (isStale && !this.#wasStale) this.replica.readers.wakeAll();
+    this.#wasStale = isStale;
+  }
+
   /** The id of the node's log. A restore changes it, and so does a repair that goes back: later offsets of the old log mean nothing there. */
   get logId(): string {
     return logIdOf(this.replica);
@@ -250,7 +271,10 @@ export class Broker {
   }
 
   /** Whether a write that `writeGate` refuses should wait for the next leader. */
-  get leaderChange(): Pick<Replica["leaderChange"], "isUnderWay" | "onEnd" | "hears"> {
+  get leaderChange(): Pick<
+    Replica["leaderChange"],
+    "isUnderWay" | "hearsMajority" | "onEnd" | "hears"
+  > {
     return this.replica.leaderChange;
   }
 

@@ -9,9 +9,15 @@ function whyLeftBehind({ diskWatch, isLeading, log }: Replica): string {
   return log.isFull ? "disk_full" : "disk_slow";
 }
 
+/** Why other nodes may have data that this one will not get, so that no client should wait here; empty if it keeps up. */
+export function whyStale(replica: Replica): string {
+  if (replica.leaderChange.isLost) return "no_leader";
+  return replica.raft.role === "leader" ? "" : whyLeftBehind(replica);
+}
+
 /** Why a node is not ready, as a machine-readable code; empty if it is. */
 export function whyNotReady(replica: Replica): string {
-  if (replica.isReady) return whyLeftBehind(replica);
+  if (replica.isReady) return whyStale(replica) || whyLeftBehind(replica);
   const { appliedIndex, gate, isRemoved, raft, wasMember } = replica;
   if (gate.isStopping) return "stopping";
   if (isRemoved && wasMember) return "removed";

@@ -1,4 +1,4 @@
-// Tells a change of leader, for which a write may wait, from an outage, in which it is refused so that its client moves on.
+// Tells a change of leader, for which a write may wait, from an outage, in which the node sends its clients away.
 
 import { isLeaderGone } from "../raft/mod.ts";
 import type { Consensus } from "./consensus.ts";
@@ -29,16 +29,27 @@ export class LeaderChange {
     return !isLeaderGone(raft) && raft.electionElapsedTicks < raft.options.quickTicks;
   }
 
+  /** Whether this node hears enough voters for a majority. If not, it can learn nothing that they have not said already. */
+  get hearsMajority(): boolean {
+    const { membership, raft } = this.#consensus;
+    const heard = membership.voters.filter((id) => id === raft.nodeId || this.#health.hears(id));
+    return heard.length > membership.voters.length / 2;
+  }
+
+  /**
+   * Whether this node has lost the cluster: it has had no leader for longer than an election takes. Without a majority it waits
+   * only for a short break to end.
+   */
+  get isLost(): boolean {
+    const { raft, running, tuning } = this.#consensus;
+    if (raft.role === "leader" || this.#isSettled) return false;
+    const patienceMs = this.#electionMs + (this.hearsMajority ? tuning.changeMs : 0);
+    return running.nowMs - this.#settledMs >= patienceMs;
+  }
+
   /** Whether the leader is changing, for no longer than an election takes on slow disks. */
   get isUnderWay(): boolean {
-    if (this.#isSettled || this.#gate.isStopping) return false;
-    const { membership, raft, running, transport, tuning } = this.#consensus;
-    const reached = membership.voters.filter(
-      (nodeId) => nodeId === raft.nodeId || transport.link(nodeId).isConnected,
-    );
-    if (reached.length <= membership.voters.length / 2) return false;
-    if (raft.role === "leader") return true;
-    return running.nowMs - this.#settledMs < this.#electionMs + tuning.changeMs;
+    return !this.#isSettled && !this.#gate.isStopping && this.hearsMajority && !this.isLost;
   }
 
   /** Whether the member with this HTTP address is neither dead nor silent. If it has led, it may still answer its writes. */

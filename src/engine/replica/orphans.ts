@@ -18,6 +18,7 @@ interface Consensus {
   readonly proposedTerm: number;
 }
 type Gate = { readonly refusalOfOthers: Refusal };
+type LeaderChange = { readonly hearsMajority: boolean };
 
 /** The answer to a write whose outcome this node will not learn. */
 export const UNKNOWN: Refusal = refuse(
@@ -33,6 +34,8 @@ export interface Orphan {
   readonly needsState: boolean;
   /** False if parts of it may be in earlier entries. It is then never said to be unstored. */
   readonly isWhole: boolean;
+  /** Whether its client can safely send it to another node, and so should not wait at one that is cut off. */
+  readonly isRepeatable: boolean;
   readonly stored: () => void;
   readonly refused: (refusal: Refusal) => void;
 }
@@ -41,6 +44,7 @@ export interface Orphan {
 export class Orphans {
   readonly #consensus: Consensus;
   readonly #gate: Gate;
+  readonly #change: LeaderChange;
   readonly #waiting: {
     readonly orphan: Orphan;
     readonly term: number;
@@ -51,9 +55,10 @@ export class Orphans {
   /** The first entry of the newest term that is known to be committed. */
   #termStart = { index: 0, term: 0 };
 
-  constructor(consensus: Consensus, gate: Gate) {
+  constructor(consensus: Consensus, gate: Gate, change: LeaderChange) {
     this.#consensus = consensus;
     this.#gate = gate;
+    this.#change = change;
   }
 
   /** Takes a request of the term that has just ended. One whose entry got no index is refused at once. */
@@ -83,7 +88,8 @@ export class Orphans {
       raft.commitIndex,
       termAt(raft, start.index) === start.term ? start.index : 0,
     );
-    const judgedBy = [commitIndex, appliedIndex, start.term, isLagging].join();
+    const isCutOff = !this.#change.hearsMajority;
+    const judgedBy = [commitIndex, appliedIndex, start.term, isLagging, isCutOff].join();
     if (this.#judgedBy === judgedBy && running.nowMs < first.untilMs) return;
     this.#judgedBy = judgedBy;
     for (const waiting of this.#waiting.splice(0)) {
@@ -97,7 +103,8 @@ export class Orphans {
       const mayAnswer = orphan.index <= appliedIndex || (isLagging && !orphan.needsState);
       if (isStored && mayAnswer) orphan.stored();
       else if (isDropped) this.#drop(orphan);
-      else if (running.nowMs >= untilMs) orphan.refused(UNKNOWN);
+      else if (running.nowMs >= untilMs || (isCutOff && orphan.isRepeatable))
+        orphan.refused(UNKNOWN);
       else this.#waiting.push(waiting);
     }
   }

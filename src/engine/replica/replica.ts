@@ -175,8 +175,8 @@ export class Replica {
     this.diskWatch = new DiskWatch(consensus, this.writes);
     this.health = new Health(consensus, this.diskWatch, electionTicks * tickMs);
     this.leaderChange = new LeaderChange(consensus, this.gate, this.health, electionTicks * tickMs);
+    this.orphans = new Orphans(consensus, this.gate, this.leaderChange);
     this.handOver = new HandOver(this);
-    this.orphans = new Orphans(consensus, this.gate);
     this.members = new Members(this, addresses);
     this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
     this.concerns = new Concerns(consensus, cluster.writeConcern);

@@ -4,7 +4,13 @@ import { assert } from "../../base/lib/assert.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Membership } from "../../base/model/cluster.ts";
 import type { Refusal } from "../../base/model/errors.ts";
-import { type Ack, type ProduceSink, SYNCED, type WriteConcern } from "../../base/model/produce.ts";
+import {
+  type Ack,
+  DUPLICATE,
+  type ProduceSink,
+  SYNCED,
+  type WriteConcern,
+} from "../../base/model/produce.ts";
 import { partitionKey } from "../log/mod.ts";
 import { type Orphan, UNKNOWN } from "./orphans.ts";
 import type { ReplicaTuning } from "./tuning.ts";
@@ -142,7 +148,10 @@ export class Concerns {
       const stored = () => sink.produced(waiter, first, count, partition, index, synced, duplicate);
       const refused = (refusal: Refusal) => sink.refused(waiter, refusal);
       if (index <= proposedIndex && sink.isImpatient?.(waiter)) refused(UNKNOWN);
-      else adopt({ index, needsState: false, isWhole: true, stored, refused });
+      else {
+        const isRepeatable = duplicate !== DUPLICATE.unchecked;
+        adopt({ index, needsState: false, isWhole: true, isRepeatable, stored, refused });
+      }
     };
     // A commit proves a majority, and no more.
     this.#leader.wake(Infinity, SYNCED.yes, { produced: orphans });
@@ -321,7 +330,7 @@ export class EntryCallbacks {
   /** Called when this node is no longer the leader. @param refusal What a request gets whose entry has no index. */
   lost(adopt: (orphan: Orphan) => void, proposedIndex: number, refusal: Refusal): void {
     for (const { index, run, lost, outlasts } of this.#waiting.splice(0))
-      if (outlasts) adopt({ index, ...outlasts, stored: run, refused: lost });
+      if (outlasts) adopt({ index, ...outlasts, isRepeatable: true, stored: run, refused: lost });
       else lost(index > proposedIndex ? refusal : UNKNOWN);
   }
 }
@@ -370,7 +379,7 @@ export class WaitingReaders {
     this.grant(topicRecordsKey(topicId), 1, partition);
   }
 
-  /** Wakes all waiting readers, because this replica stops. */
+  /** Wakes all waiting readers, because this replica stops or has lost its cluster. */
   wakeAll(): void {
     for (const key of [...this.#byPartition.keys()]) this.grant(key, Number.POSITIVE_INFINITY);
     while (this.wakeSome(1000));

@@ -62,7 +62,7 @@ export const asStep = (
 /** Any read can have a large reply, so each is a step unless its route says otherwise. */
 function atMemoryGate(services: RouteServices, doc: RouteDoc, handler: Handler): Handler {
   if (doc.method !== "GET" || doc.memory === "own") return handler;
-  const mayWait = doc.query !== undefined && "consistency" in doc.query.entries;
+  const mayWait = doc.query !== undefined && "timeout_ms" in doc.query.entries;
   assert(!mayWait, `${doc.id} must confirm its read before it calls asStep`);
   return (call) => asStep(services, call, () => handler(call));
 }

@@ -164,17 +164,26 @@ export class KafkaListener implements NodeListener, Owner {
   }
 
   #accept(socket: Socket<Connection | undefined>, name: string): void {
-    const { broker } = this.serving;
     const connection = new Connection(socket, this);
     this.#names.set(connection, name);
     socket.data = connection;
     socket.setNoDelay(true);
     this.stats.connections = this.#connections.add(connection).size;
-    if (broker.featureLevel < FEATURE_LEVEL_MIN)
-      connection.close(new Dismissed("not_ready", "The log is not open, or is being replayed"));
+    const dismissal = this.#dismissal();
+    if (dismissal !== undefined) connection.close(dismissal);
     else this.seats.enter(connection);
     // While `dev` is valid, a client needs no login, and takes its seat at once.
     connection.pump();
+  }
+
+  /** Why the node keeps no connection. A client returns to its bootstrap list only when its connections close. */
+  #dismissal(): Dismissed | undefined {
+    const { broker } = this.serving;
+    const isReplaying = broker.featureLevel < FEATURE_LEVEL_MIN;
+    const why = isReplaying
+      ? "The log is not open, or is being replayed"
+      : broker.staleGate()?.message;
+    return why === undefined ? undefined : new Dismissed("not_ready", why);
   }
 
   listenerOf(line: Line): string {
@@ -193,7 +202,10 @@ export class KafkaListener implements NodeListener, Owner {
     this.writes.expire(nowMs);
     this.ranges.expire(nowMs);
     buffers.shrink();
-    for (const connection of this.#connections) connection.check(nowMs);
+    const dismissal = this.#connections.size > 0 ? this.#dismissal() : undefined;
+    for (const connection of this.#connections)
+      if (dismissal === undefined) connection.check(nowMs);
+      else connection.close(dismissal);
   }
 
   /** kafkajs does not repeat an `EndTxn` whose connection closes, but it replaces a connection that has closed before. */

@@ -38,6 +38,8 @@ export interface FetchRequest {
   readonly lingerMs: number | undefined;
   /** How long a linearizable read may wait for the leader's confirmation; undefined: the read is local. */
   readonly confirmMs: number | undefined;
+  /** Whether the request accepts an empty page from a node that has lost its cluster. */
+  readonly acceptsStale: boolean;
   /** Set if the reader is a member of the group: it reads only its share of the partitions, from the leader. */
   readonly joining?: Omit<Joining, "topicId" | "group"> | undefined;
   /** Partitions that a member keeps, but does not read. */
@@ -148,6 +150,8 @@ function pollTopic<T>(
   if (!found.ok) return found;
   const topic = found.value;
   if (topic === undefined) {
+    const stale = staleRefusal(services, request);
+    if (stale !== undefined) return fail(stale);
     const nothing = { topicId: 0, offsets: [] };
     const wake = (onTopic: () => void) => broker.onTopic(request.topic, onTopic);
     return wait(services, poll, nothing, poll.endMs, wake) ?? poll.answer(undefined);
@@ -214,7 +218,9 @@ function pollPartitions<T>(
     parts.push({ partition, nextOffset: from, endOffset: nextOffset, maySkip });
   }
   const wanted = { topicId: topic.id, offsets };
-  const waiting = waitForMore(services, poll, topic, wanted, parts, available);
+  const stale = available < poll.wantedRecords ? staleRefusal(services, request) : undefined;
+  if (stale !== undefined && available === 0) return fail(stale);
+  const waiting = stale ? undefined : waitForMore(services, poll, topic, wanted, parts, available);
   if (waiting !== undefined) return waiting;
   const answer = answerOf(services, poll, { topic, parts, skipped, share });
   if (!(answer instanceof Promise)) return answer;
@@ -223,6 +229,12 @@ function pollPartitions<T>(
     page.ok ? page.value : pollTopic(services, poll, wanted),
   );
 }
+
+/** A stopping node ends its long polls with an empty page. */
+const staleRefusal = (
+  { broker, lifecycle }: ServingDependencies,
+  { acceptsStale }: FetchRequest,
+): Refusal | undefined => (acceptsStale || lifecycle.isStopping ? undefined : broker.staleGate());
 
 function startOf(
   request: FetchRequest,

@@ -16,7 +16,7 @@ import { limits } from "../../base/config/mod.ts";
 import type { Result } from "../../base/lib/result.ts";
 import { fail } from "../../base/lib/result.ts";
 import { ColdFailure, isColdWait } from "../../base/model/cold-reads.ts";
-import { isForLeader, type Refusal } from "../../base/model/errors.ts";
+import { isForLeader, type Refusal, refuse } from "../../base/model/errors.ts";
 import { replyBytesOf } from "../../base/model/header-list.ts";
 import type { LeasedMessage, SettlementOutcome } from "../../base/model/queue.ts";
 import { RecordCursor } from "../../base/model/record.ts";
@@ -28,6 +28,8 @@ import type { Claim } from "./permits.ts";
 import { outcomeOf, type PinnedSet, PinnedTopic } from "./pinned-topic.ts";
 import { holdTopic } from "./topic-access.ts";
 import { notConfirmed } from "./write-deadlines.ts";
+
+const CUT_OFF = refuse("not_ready", "The node has lost the lead, and reaches no majority");
 
 /** A worker's request for messages. */
 export interface LeaseRequest {
@@ -185,9 +187,11 @@ function leaseOrWait(
     isCounted = true;
     longPolls.countPoll(scope, 1);
     // A change of leader ends the wait like a stop. As a refusal, it would go to the next leader and begin there again.
-    return leasing.leased.then((waited) =>
-      !waited.ok && isForLeader(waited.error) ? ready : waited,
-    );
+    return leasing.leased.then((waited) => {
+      if (waited.ok || !isForLeader(waited.error)) return waited;
+      // An empty reply would tell the worker that there is no work, which a node without a majority cannot know.
+      return acks.length > 0 || services.broker.leaderChange.hearsMajority ? ready : fail(CUT_OFF);
+    });
   });
   const isCold = queues.some((queue) => hasColdRecords(holdTopic(services, queue.topic)));
   const coldMs = isCold ? limits.COLD_READ_MS_MAX : 0;

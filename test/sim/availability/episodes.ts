@@ -17,6 +17,24 @@ function harmless(world, fault) {
   world.claim(world.term === term && world.unknown === unknown, "A healthy leader is deposed");
 }
 
+/** Runs a fault for which no node may send its reader away. */
+function unnoticed(world, fault) {
+  const { refusals } = world.readers;
+  fault();
+  // An election on the slowest disks outlasts the patience of a node.
+  if (world.syncMs < 1000)
+    world.claim(world.readers.refusals === refusals, "A reader is sent away");
+}
+
+/** Cuts links between nodes for longer than a reader may wait. */
+function partition(world, node, others) {
+  for (const other of others) world.cluster.block(node, other);
+  world.expectCommit(ROUNDS_MS + 3000, ELECTION_SYNCS);
+  world.pass(20_000);
+  world.claim(node.broker.status().reason === "no_leader", "A node without a leader is ready");
+  world.cluster.heal();
+}
+
 function stall(nodes, meanwhile) {
   for (const { pace } of nodes) pace.isStalled = true;
   meanwhile();
@@ -26,7 +44,7 @@ function stall(nodes, meanwhile) {
 function loseLeader(world, leader, isSilent) {
   world.cluster.network.crash(leader.id, isSilent);
   leader.kill();
-  world.expectCommit(ROUNDS_MS + (isSilent ? 1200 : 0), ELECTION_SYNCS);
+  unnoticed(world, () => world.expectCommit(ROUNDS_MS + (isSilent ? 1200 : 0), ELECTION_SYNCS));
   leader.start();
 }
 
@@ -36,7 +54,7 @@ export const EPISODES = {
   pause: (world, leader) =>
     harmless(world, () => {
       leader.isPaused = true;
-      world.pass(world.pick([400, 800, 1300]));
+      unnoticed(world, () => world.pass(world.pick([400, 800, 1300])));
       leader.isPaused = false;
     }),
   pause_of_all: (world) =>
@@ -49,7 +67,8 @@ export const EPISODES = {
     harmless(world, () =>
       stall(world.cluster.nodes, () => world.pass(world.pick([1000, 3000, 8000]))),
     ),
-  short_stall: (world, leader) => harmless(world, () => stall([leader], () => world.pass(800))),
+  short_stall: (world, leader) =>
+    harmless(world, () => stall([leader], () => unnoticed(world, () => world.pass(800)))),
   large_write: (world) =>
     harmless(world, () => {
       world.write(new Uint8Array(16_000));
@@ -80,7 +99,7 @@ export const EPISODES = {
   },
   stalled_leader(world, leader) {
     const { unknown } = world;
-    stall([leader], () => world.pass(3000));
+    stall([leader], () => unnoticed(world, () => world.pass(3000)));
     world.expectCommit(ROUNDS_MS, ELECTION_SYNCS);
     world.claim(world.unknown === unknown, "A stall loses the outcome of a write");
   },
@@ -90,10 +109,19 @@ export const EPISODES = {
     // Writes go on while the successor proves its disk.
     for (let ms = 0; ms < 5000 && leader.broker.writeGate() === undefined; ms += 100)
       world.pass(100);
-    world.expectCommit(0, ELECTION_SYNCS);
+    unnoticed(world, () => world.expectCommit(0, ELECTION_SYNCS));
     // With fsyncs of 1 s, the successor may save its vote after the pause has ended, and then depose a leader that writes again.
     if (world.syncMs >= 1000 && /did not take over in time/.test(Bun.peek(answer).error?.message))
       return;
     world.claim(world.unknown === unknown, "A hand-over loses the outcome of a write");
+  },
+};
+
+/** They leave the links of clients intact. */
+export const PARTITIONS = {
+  cut_off_leader: (world, leader) => partition(world, leader, world.cluster.followers()),
+  cut_off_follower(world, leader) {
+    const [follower, ...others] = world.cluster.followers();
+    partition(world, follower, world.pick([[leader], [leader, ...others]]));
   },
 };

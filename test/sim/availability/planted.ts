@@ -4,6 +4,7 @@ import { Consensus } from "../../../src/engine/replica/consensus.ts";
 import { HandOver } from "../../../src/engine/replica/hand-over.ts";
 import { Health } from "../../../src/engine/replica/health.ts";
 import { Replica } from "../../../src/engine/replica/replica.ts";
+import { WaitingReaders } from "../../../src/engine/replica/waiters.ts";
 import { DiskPace } from "../../support/sim/paced-disk.ts";
 import { replace } from "../listeners/replace.ts";
 
@@ -52,6 +53,12 @@ export const AVAILABILITY_PLANTED = {
     violation: /No write commits/,
     hint: 15,
     plant: () => replace(HandOver.prototype, { tick: () => undefined }),
+  },
+  readers_stay_asleep: {
+    violation: /gets neither its record nor an error/,
+    hint: 1,
+    features: { partitions: true },
+    plant: () => replace(WaitingReaders.prototype, { wakeAll: () => undefined }),
   },
   priority_forgets_stalls: {
     violation: /gets the lead back/,

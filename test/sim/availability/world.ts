@@ -1,12 +1,13 @@
 // A cluster with the timeouts of production on slow machines, and the judge of its availability. A client writes all the
-// time, while one fault follows the other. A majority always stays connected.
+// time and a reader waits at each node, while one fault follows the other. A majority always stays connected.
 
 import { Prng } from "../../../src/base/lib/prng.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { drawFeatures, namesOf } from "../features.ts";
 import { claim } from "../shadow.ts";
-import { EPISODES } from "./episodes.ts";
+import { EPISODES, PARTITIONS } from "./episodes.ts";
 import { AVAILABILITY_PLANTED } from "./planted.ts";
+import { Readers } from "./readers.ts";
 
 export const AVAILABILITY_FEATURES = {
   five: 0.3,
@@ -14,6 +15,7 @@ export const AVAILABILITY_FEATURES = {
   capped: 0.4,
   snapshots: 0.5,
   priorities: 0.3,
+  partitions: 0.5,
 };
 
 /** Sizes and rates are those of production, divided by this. */
@@ -29,6 +31,7 @@ class World {
   /** When the newest committed write was sent. */
   #committedMs = 0;
   unknown = 0;
+  readers = new Readers(this);
 
   constructor(seed, overrides) {
     this.prng = new Prng(seed);
@@ -68,13 +71,14 @@ class World {
     }
     for (const { pace } of cluster.nodes)
       pace.syncMs = features.uneven ? this.pick([5, this.syncMs]) : this.syncMs;
-    for (let i = 0; i < EPISODES_PER_SEED; i++) {
+    const kinds = Array(EPISODES_PER_SEED).fill(EPISODES);
+    for (const episodes of features.partitions ? [...kinds, PARTITIONS] : kinds) {
       this.#calm();
-      this.episode = this.pick(Object.keys(EPISODES));
+      this.episode = this.pick(Object.keys(episodes));
       this.lines.push(
         `${Math.round(cluster.nowMs)} ${this.episode}, fsyncs of ${cluster.nodes.map(({ pace }) => pace.syncMs)} ms: ${cluster.state()}`,
       );
-      EPISODES[this.episode](this, cluster.leader());
+      episodes[this.episode](this, cluster.leader());
     }
   }
 
@@ -127,6 +131,7 @@ class World {
     for (let leftMs = elapsedMs; leftMs > 0; leftMs -= WRITE_EVERY_MS) {
       this.write();
       this.cluster.pass(Math.min(leftMs, WRITE_EVERY_MS));
+      this.readers.step();
       this.#open = this.#open.filter(({ node, waiter, atMs }) => {
         const [outcome] = node.outcomes.get(waiter) ?? [];
         if (outcome === undefined) return node.isUp;

@@ -24,9 +24,9 @@ import type { LeaderExchange, LeaderReply, NoReply } from "./leader-exchange.ts"
 
 /** With this header set to `1`, a node that would redirect forwards. A web page cannot follow a redirect to another node. */
 const WANTS_FORWARD = "ayder-forward";
-/** Requests that have their time limit in the body, or that are carried out as several writes. */
+/** Requests that have their time limit in the body or one of their own, or that are carried out as several writes. */
 const LONG_REQUEST =
-  /^(POST \/broker\/(lease|sql|query|join|redrive)|DELETE \/kv\/[^/?]+)\/?(\?|$)/;
+  /^(POST \/(broker\/(lease|sql|query|join|redrive)|ha\/transfer)|DELETE \/kv\/[^/?]+)\/?(\?|$)/;
 /** Milliseconds added to the timeout of a forwarded request, to allow for the connection to the leader. */
 const GRACE_MS = 5000;
 /** Milliseconds that a former leader gets in any case, for replies that are on their way. */

@@ -46,7 +46,8 @@ export interface ProcessRequest
 export interface ProcessWork {
   readonly form: ReplyForm;
   readonly timeMsMax: number;
-  readonly isLinearizable: boolean;
+  /** Undefined: local, unless the node has lost its cluster. */
+  readonly consistency: "local" | "linearizable" | undefined;
   /** Builds the request for the query process. Called once this node is known to be up to date. */
   readonly open: () => Result<ProcessRequest, Refusal> | Promise<Result<ProcessRequest, Refusal>>;
 }
@@ -95,14 +96,14 @@ function admit({ runningQueries }: HttpServices, call: Call): Result<() => void,
 async function answer(
   services: HttpServices,
   call: Call,
-  { timeMsMax, isLinearizable, open }: ProcessWork,
+  { timeMsMax, consistency, open }: ProcessWork,
   reply: ChunkedReply,
 ): Promise<void> {
-  if (isLinearizable) {
+  if (consistency === "linearizable") {
     const confirmed = await services.broker.readBarrier(timeMsMax);
     if (!confirmed.ok) return reply.fail(confirmed.error);
   }
-  const gate = readGate(services);
+  const gate = readGate(services) ?? (consistency ? undefined : services.broker.staleGate());
   if (gate !== undefined) return reply.fail(gate);
   const opened = await open();
   if (!opened.ok) return reply.fail(opened.error);

@@ -152,7 +152,12 @@ export class TailSource implements StreamSource {
     const next = topic && (await this.#services.reading.run(() => this.#readable(topic)));
     // The client learns the lost range when it resumes.
     if (next === "removed") return this.end("offset_out_of_range", true);
-    if (topic === undefined || !next?.length) return this.#isComplete ? "poll again" : undefined;
+    if (topic === undefined || !next?.length) {
+      if (this.#isComplete) return "poll again";
+      // A tail with an end waits only for the bucket.
+      const isStale = !this.#request.hasEnd && this.#services.broker.staleGate() !== undefined;
+      return isStale ? this.end("not_ready", true) : undefined;
+    }
     await this.#services.replyMemory.waitForHeadroom(this.#request.scope);
     const piece = await this.#read(topic, next);
     return typeof piece === "string" ? this.end(piece, true) : (piece ?? "poll again");

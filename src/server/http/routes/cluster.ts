@@ -156,9 +156,7 @@ export const clusterRoutes = (services: HttpServices): readonly Route[] => [
     services,
     TRANSFER,
     changeOf(services, async (nodeId) => {
-      const transferred = await services.deadlines.bound(
-        services.broker.transferLeadership(nodeId),
-      );
+      const transferred = await services.broker.transferLeadership(nodeId);
       return transferred.ok
         ? succeed(jsonReply({ ok: true, node_id: nodeId }))
         : fail(transferred.error);

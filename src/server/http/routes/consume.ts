@@ -107,6 +107,7 @@ function consume(
     waitMs: waitMsOf(call.grant, query.wait_ms ?? 0),
     lingerMs: query.linger_ms,
     confirmMs: isLinearizable ? (query.timeout_ms ?? services.config.writeTimeoutMs) : undefined,
+    acceptsStale: query.consistency === "local",
     joining: member === undefined ? undefined : { member, sessionMs },
     paused: query.paused,
   };

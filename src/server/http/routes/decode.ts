@@ -37,7 +37,7 @@ export const decodeRoutes = (services: HttpServices): readonly Route[] => [
       answerByProcess(services, call, {
         form: "json",
         timeMsMax,
-        isLinearizable: consistency === "linearizable",
+        consistency: consistency ?? "local",
         open: () =>
           succeed({
             request: { kind: "decode", topic, context },

@@ -72,12 +72,7 @@ export const healthRoutes = (services: HttpServices): readonly Route[] => [
     return succeed(textReply('{"ok":true}'));
   }),
   guarded(services, READY, () => {
-    const status = services.broker.status();
-    let { reason } = status;
-    // While the leader changes, the node holds writes, and a load balancer would have no better one.
-    const lacksLeader = !status.hasLeader && !services.broker.leaderChange.isUnderWay;
-    if (status.ready && lacksLeader) reason = "no_leader";
-    if (services.lifecycle.isStopping) reason = "stopping";
+    const reason = services.lifecycle.isStopping ? "stopping" : services.broker.status().reason;
     if (reason === "") return succeed(textReply('{"ready":true}'));
     return succeed(notReady(reason, services.lifecycle));
   }),

@@ -47,7 +47,7 @@ export async function watchKeys(
 
 function open(services: HttpServices, call: Call, asked: WatchRequest): Outcome | Promise<Outcome> {
   const { request, grant } = call;
-  const refusal = readGate(services);
+  const refusal = readGate(services) ?? services.broker.staleGate();
   if (refusal !== undefined) return fail(refusal);
   const { lastSyncedBatchId } = services.broker.status();
   const isFromStart = asked.from === "start";
@@ -180,7 +180,8 @@ class Watch implements StreamSource {
     this.#nextIndex = found.nextIndex;
     const piece = await this.#pieceOf(found.changes);
     if (piece.length > 0) return piece;
-    return hasMore ? "poll again" : undefined;
+    if (hasMore) return "poll again";
+    return this.#services.broker.staleGate() && this.end("not_ready");
   }
 
   /** The next page of the watch's initial key listing, as events; undefined when the keys cannot be read. */

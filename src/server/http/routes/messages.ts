@@ -107,6 +107,8 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   }).finally(held.release);
   if (!page.ok) return page;
   const { items, to, reachedMs } = page.value;
+  const stale = items.length > 0 || query.consistency ? undefined : services.broker.staleGate();
+  if (stale !== undefined) return fail(stale);
   const [older, newer] = isBackward ? [to, from.value] : [from.value, to];
   return largeJsonReply(services, call.grant.scope, {
     ok: true,

@@ -4,7 +4,7 @@ import { limits } from "../../../base/config/mod.ts";
 import { parseJson } from "../../../base/lib/json.ts";
 import { succeed } from "../../../base/lib/result.ts";
 import { guarded } from "../guarded.ts";
-import { answerByProcess, formOf } from "../query/process-reply.ts";
+import { answerByProcess, formOf, type ProcessWork } from "../query/process-reply.ts";
 import { findTables, type Table } from "../query/query-tables.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
@@ -39,7 +39,7 @@ export const sqlRoutes = (services: HttpServices): readonly Route[] => [
     if (!parameters.ok) return parameters;
     const { consistency, formulas, timeout_ms: timeoutMs } = parameters.value;
     const options = {
-      isLinearizable: consistency === "linearizable",
+      consistency,
       keepsFormulas: formulas === "keep",
     };
     return withJson(
@@ -60,7 +60,10 @@ function runSql(
   services: HttpServices,
   call: Call,
   query: SqlQuery,
-  { isLinearizable, keepsFormulas }: Readonly<Record<"isLinearizable" | "keepsFormulas", boolean>>,
+  {
+    consistency,
+    keepsFormulas,
+  }: Pick<ProcessWork, "consistency"> & { readonly keepsFormulas: boolean },
 ): Promise<Outcome> {
   const form = formOf(call.request, ["lines", "csv"]);
   let tables: readonly Table[] = [];
@@ -75,7 +78,7 @@ function runSql(
   return answerByProcess(services, call, {
     form,
     timeMsMax: query.timeout_ms || limits.STREAM_TIME_MS_DEFAULT,
-    isLinearizable,
+    consistency,
     open: () =>
       succeed({
         request,

@@ -45,7 +45,7 @@ const streamRoute = <Body>(
       answerByProcess(services, call, {
         form,
         timeMsMax,
-        isLinearizable: consistency === "linearizable",
+        consistency,
         open: () => open(services, call, body, form, warnings),
       });
     // Parse the numbers in a query's request body with all their digits, like the numbers in records.

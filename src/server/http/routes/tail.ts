@@ -244,7 +244,7 @@ function findStart(
   isStrict: boolean | undefined,
   isSure: boolean,
 ): Result<TailStart | "unsure", Refusal> {
-  const gate = readGate(services);
+  const gate = readGate(services) ?? services.broker.staleGate();
   if (gate !== undefined) return fail(gate);
   const found = findReadable(services, call.grant, path.topic, path.partition ?? 0);
   if (!found.ok) return found;

@@ -72,6 +72,10 @@ export const MessagesQuery = v.object({
   encoding,
   decode,
   context,
+  consistency: word(
+    ["local"],
+    "`local`: also a node that has lost its cluster answers with an empty page.",
+  ),
 });
 
 /** Path parameters of one message. */

@@ -441,3 +441,9 @@ export const consistency = {
     "Milliseconds that a `linearizable` read waits for a majority.",
   ),
 };
+
+/** The consistency of a read that needs no majority unless the request says so. */
+export const localByDefault = word(
+  ["local", "linearizable"],
+  "`linearizable`: any node can answer, after it has confirmed with a majority that it is up to date. `local`: also a node that has lost its cluster answers, from data that may be stale. By default a node answers from its own data, unless it has lost its cluster.",
+);

@@ -17,6 +17,7 @@ import {
   integerInBody,
   labelInBody,
   labelInPath,
+  localByDefault,
   nameInBody,
   nameInPath,
   nameInQuery,
@@ -64,10 +65,7 @@ export const GroupPath = v.object({
 
 /** URL parameters for the consistency of a read that is local by default. */
 const localConsistency = {
-  consistency: word(
-    ["local", "linearizable"],
-    "`linearizable`: any node can answer, after it has confirmed with a majority that it is up to date. Default `local`.",
-  ),
+  consistency: localByDefault,
   timeout_ms: readTimeout(
     limits.WRITE_TIMEOUT_MS_MAX,
     "Milliseconds that a `linearizable` read waits for a majority.",

@@ -3,16 +3,20 @@
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { UndecodedKeys } from "./decode.ts";
-import { atMostInBody, integerInBody, nameInBody, readTimeout, word } from "./parameters.ts";
+import {
+  atMostInBody,
+  integerInBody,
+  localByDefault,
+  nameInBody,
+  readTimeout,
+  word,
+} from "./parameters.ts";
 import { DecodeBody } from "./stream-source.ts";
 import { pastTimeInBody, timeInBody } from "./times.ts";
 
 /** URL parameters of an SQL request. */
 export const SqlParameters = v.object({
-  consistency: word(
-    ["local", "linearizable"],
-    "`linearizable`: any node can answer, after it has confirmed with a majority that it is up to date. Default `local`.",
-  ),
+  consistency: localByDefault,
   formulas: word(
     ["guard", "keep"],
     "Only for CSV. `guard`, the default, puts `'` before a text that a spreadsheet would run. `keep` gives the exact text.",

@@ -16,7 +16,7 @@ import {
   OPERATORS,
   ORDER_FIELDS_MAX,
 } from "../../../query/operators/mod.ts";
-import { integerInBody, readTimeout, word } from "./parameters.ts";
+import { integerInBody, localByDefault, readTimeout } from "./parameters.ts";
 import { oneOf, SourceBody, text, texts } from "./stream-source.ts";
 
 /** The largest timestamp in milliseconds that a query accepts: the range of a JavaScript date. */
@@ -24,10 +24,7 @@ const TIME_MS_MAX = 8_640_000_000_000_000;
 
 /** URL parameters of the query route and the join route. */
 export const StreamQuery = v.object({
-  consistency: word(
-    ["local", "linearizable"],
-    "`linearizable`: any node can answer, after it has confirmed with a majority that it is up to date. Default `local`.",
-  ),
+  consistency: localByDefault,
   timeout_ms: readTimeout(
     limits.STREAM_TIME_MS_MAX,
     "Milliseconds that the request may take. Default 30000.",

@@ -1,0 +1,121 @@
+// A node that has lost its peers, while its clients still reach it.
+
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { METADATA } from "../../../src/server/kafka/metadata.ts";
+import { KAFKA_ENV, KafkaClient, kafkaPort } from "../../support/kafka.ts";
+import { startCluster } from "../../support/process/cluster.ts";
+import { send } from "../../support/process/cluster-client.ts";
+
+setDefaultTimeout(120_000);
+
+const post = (body) => ({ method: "POST", body: JSON.stringify(body) });
+
+/** The status of a reply, with its error or its number of messages. */
+async function outcomeOf(asked) {
+  const reply = await asked;
+  const { error, messages } = await reply.json();
+  return [reply.status, error ?? messages?.length];
+}
+
+const NOT_READY = [503, "not_ready"];
+
+describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (threads) => {
+  let [cluster, node, peers, kafka, waiting] = [];
+
+  beforeAll(async () => {
+    const env = { ...KAFKA_ENV, RF_HTTP_THREADS: threads, RF_WRITE_TIMEOUT_MS: "8000" };
+    cluster = await startCluster({ env });
+    [node, peers] = [await cluster.leader(), await cluster.followers()];
+    for (const name of ["t", "jobs"])
+      await send(node, "POST", "/broker/topics", { name, partitions: 1 });
+    await send(node, "PUT", "/broker/groups/jobs/q", { mode: "queue" });
+    await send(node, "POST", "/broker/topics/t/produce", "first");
+    kafka = await KafkaClient.connect(await kafkaPort(node));
+    const lines = { headers: { accept: "application/x-ndjson" } };
+    const streams = {
+      tail: await node.ask("/broker/tail/t/0?offset=0"),
+      missing: await node.ask("/broker/tail/missing"),
+      lines: await node.ask("/broker/tail/t/0?offset=0", lines),
+      watch: await node.ask("/kv/flags?watch=1"),
+    };
+    const poll = (query) => outcomeOf(node.ask(`/broker/consume/t/g/0?${query}`));
+    waiting = {
+      ...Object.fromEntries(
+        Object.entries(streams).map(([name, reply]) => [name, reply.text().catch(() => "cut")]),
+      ),
+      poll: poll("offset=1&wait_ms=30000"),
+      short: poll("offset=0&wait_ms=30000&min_count=2"),
+      lease: outcomeOf(
+        node.ask("/broker/lease", post({ topic: "jobs", group: "q", wait_ms: 30_000 })),
+      ),
+    };
+    await cluster.until("the readers wait", async () =>
+      /^ayder_http_long_polls 3$/m.test(await (await node.ask("/metrics")).text()),
+    );
+    for (const peer of peers) peer.pause();
+    const write = (query) => outcomeOf(node.ask(`/broker/topics/t/produce?${query}`, post("x")));
+    const writes = { keyless: write(""), keyed: write("idempotency_key=k") };
+    waiting = { ...waiting, ...writes };
+    await waiting.poll;
+  });
+  afterAll(() => cluster[Symbol.asyncDispose]());
+
+  test("answers a write that is safe to repeat before one that is not", async () => {
+    expect(await waiting.keyed).toEqual([504, "timeout"]);
+    expect(Bun.peek.status(waiting.keyless)).toBe("pending");
+    expect(await waiting.keyless).toEqual([504, "timeout"]);
+  });
+
+  test("ends tails, watches, long polls and waiting leases", async () => {
+    expect(await waiting.tail).toMatch(/first.*event: end\nid: 0\n.*not_ready/s);
+    for (const stream of [waiting.missing, waiting.watch])
+      expect(await stream).toContain("not_ready");
+    expect(await waiting.lines).toBe("cut");
+    expect([await waiting.poll, await waiting.lease]).toEqual([NOT_READY, NOT_READY]);
+    expect(await waiting.short).toEqual([200, 1]);
+    for (const path of ["/broker/tail/t", "/kv/flags?watch=1"])
+      expect(await outcomeOf(node.ask(path))).toEqual(NOT_READY);
+  });
+
+  test.each([
+    ["/broker/consume/t/g/0?offset=1"],
+    ["/broker/consume/missing/g?offset=0"],
+    ["/broker/topics/jobs/messages?limit=1"],
+    ["/broker/sql?timeout_ms=60000", post({ sql: "select count(*) from t" })],
+    ["/broker/query?timeout_ms=60000", post({ source: { topic: "t" } })],
+  ])("answers %s only if the read is explicitly local", async (path, init = {}) => {
+    expect(await outcomeOf(node.ask(path, { ...init }))).toEqual(NOT_READY);
+    expect((await node.ask(`${path}&consistency=local`, { ...init })).status).toBe(200);
+  });
+
+  test("still serves records, backups and the operator", async () => {
+    expect(await outcomeOf(node.ask("/broker/consume/t/g/0?offset=0"))).toEqual([200, 1]);
+    expect(await (await node.ask("/ready")).json()).toMatchObject({ reason: "no_leader" });
+    for (const path of [
+      "/health",
+      "/ha/membership",
+      "/metrics",
+      "/admin/backup?consistency=local",
+    ]) {
+      const reply = await node.ask(path);
+      await reply.bytes();
+      expect(reply.status, path).toBe(200);
+    }
+  });
+
+  test("closes the connections of Kafka's clients, also new ones, until it has a leader", async () => {
+    const brokersAt = async (connecting) => {
+      using client = await connecting;
+      return (await client.ask(METADATA, { topics: [] })).brokers.length;
+    };
+    const port = await kafkaPort(node);
+    await expect(brokersAt(kafka)).rejects.toThrow();
+    await expect(brokersAt(KafkaClient.connect(port))).rejects.toThrow();
+
+    for (const peer of peers) peer.resume();
+    await cluster.ready();
+
+    expect(await brokersAt(KafkaClient.connect(port))).toBeGreaterThan(1);
+    expect(await outcomeOf(node.ask("/broker/consume/t/g/0?offset=9"))).toEqual([200, 0]);
+  });
+});

@@ -31,29 +31,28 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
     await send(node, "PUT", "/broker/groups/jobs/q", { mode: "queue" });
     await send(node, "POST", "/broker/topics/t/produce", "first");
     kafka = await KafkaClient.connect(await kafkaPort(node));
+    const ask = (path, init) => node.ask(path, { signal: null, ...init });
     const lines = { headers: { accept: "application/x-ndjson" } };
     const streams = {
-      tail: await node.ask("/broker/tail/t/0?offset=0"),
-      missing: await node.ask("/broker/tail/missing"),
-      lines: await node.ask("/broker/tail/t/0?offset=0", lines),
-      watch: await node.ask("/kv/flags?watch=1"),
+      tail: await ask("/broker/tail/t/0?offset=0"),
+      missing: await ask("/broker/tail/missing"),
+      lines: await ask("/broker/tail/t/0?offset=0", lines),
+      watch: await ask("/kv/flags?watch=1"),
     };
-    const poll = (query) => outcomeOf(node.ask(`/broker/consume/t/g/0?${query}`));
+    const poll = (query) => outcomeOf(ask(`/broker/consume/t/g/0?${query}`));
     waiting = {
       ...Object.fromEntries(
         Object.entries(streams).map(([name, reply]) => [name, reply.text().catch(() => "cut")]),
       ),
       poll: poll("offset=1&wait_ms=30000"),
       short: poll("offset=0&wait_ms=30000&min_count=2"),
-      lease: outcomeOf(
-        node.ask("/broker/lease", post({ topic: "jobs", group: "q", wait_ms: 30_000 })),
-      ),
+      lease: outcomeOf(ask("/broker/lease", post({ topic: "jobs", group: "q", wait_ms: 30_000 }))),
     };
     await cluster.until("the readers wait", async () =>
-      /^ayder_http_long_polls 3$/m.test(await (await node.ask("/metrics")).text()),
+      /^ayder_http_long_polls 3$/m.test(await (await ask("/metrics")).text()),
     );
     for (const peer of peers) peer.pause();
-    const write = (query) => outcomeOf(node.ask(`/broker/topics/t/produce?${query}`, post("x")));
+    const write = (query) => outcomeOf(ask(`/broker/topics/t/produce?${query}`, post("x")));
     const writes = { keyless: write(""), keyed: write("idempotency_key=k") };
     waiting = { ...waiting, ...writes };
     await waiting.poll;
@@ -67,7 +66,7 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
   });
 
   test("ends tails, watches, long polls and waiting leases", async () => {
-    expect(await waiting.tail).toMatch(/first.*event: end\nid: 0\n.*not_ready/s);
+    expect(await waiting.tail).toMatch(/first.*id: 0\nevent: end\n.*not_ready/s);
     for (const stream of [waiting.missing, waiting.watch])
       expect(await stream).toContain("not_ready");
     expect(await waiting.lines).toBe("cut");

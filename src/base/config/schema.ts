@@ -203,7 +203,7 @@ export const ConfigSchema = v.object({
     8,
     0,
     10_000,
-    "The HTTP threads start when this many writes wait at the same time. Before that, the thread that owns the log does everything, which is faster for a few clients. 0: they start with the node.",
+    "The HTTP threads start when this many writes wait at the same time. Before that, the thread that owns the log does everything, which is faster for a few clients. 0: they start with the node. If one cannot start, the node logs `http_thread_not_started` and serves without it.",
   ),
   RF_INFLIGHT_BYTES: size(
     undefined,

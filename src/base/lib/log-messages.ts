@@ -67,6 +67,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   files_installed: "Replaced the log with a snapshot from the leader",
   flag_ignored: "A command-line flag has no effect",
   groups_expired: "Deleted the committed offsets of idle consumer groups",
+  http_thread_not_started:
+    "An HTTP thread cannot start, so the node serves without it until its next start",
   http_threads_started: "Started the HTTP threads",
   gap_repaired: "Filled a gap in the log with records from a peer",
   index_rebuilt: "The index of a log file is unusable: rebuilding it",

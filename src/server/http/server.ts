@@ -11,7 +11,8 @@
 //    flight still finish.
 //
 // The hand-over to threads happens at most once, and a renewal waits for it. If the system cannot
-// share a port, the main thread keeps serving, and a new certificate needs a restart.
+// share a port, the main thread keeps serving, and a new certificate needs a restart. It also keeps
+// serving if no thread can start.
 
 import { type Config, limits } from "../../base/config/mod.ts";
 import type { Logger } from "../../base/lib/logger.ts";
@@ -270,6 +271,8 @@ export class HttpServer implements NodeListener {
       // An HTTP thread has died. The node cannot serve without it, so stop the process.
       if (!this.#services.lifecycle.isStopping) throw error;
     });
+    if (threads.size < count) services.shares.pool.admitThreads(threads.size);
+    if (threads.size === 0) return;
     this.#logger.info("http_threads_started", { threads: threads.size });
     // If the kernel cannot steer new connections to the HTTP threads, the main thread keeps serving some.
     if (listener.preferNew()) this.#moveClients(server, app);
@@ -300,17 +303,20 @@ export class HttpServer implements NodeListener {
    */
   renewTls(tls: ServedTls): boolean | Promise<boolean> {
     this.#tls = tls;
+    if (this.#takeover === undefined || this.#threads === undefined) return this.#renewOwn(tls);
+    const renewed = this.#renewThreads(this.#takeover, this.#threads, tls);
+    this.#takeover = Promise.allSettled([renewed]);
+    return renewed;
+  }
+
+  /** Renews the certificate of the main thread's server. */
+  #renewOwn(tls: ServedTls): boolean {
     const [app, services, server, listener] = [
       this.#app,
       this.#services,
       this.#server,
       this.#listener,
     ];
-    if (this.#takeover !== undefined && this.#threads !== undefined) {
-      const renewed = this.#renewThreads(this.#takeover, this.#threads, tls);
-      this.#takeover = Promise.allSettled([renewed]);
-      return renewed;
-    }
     // The HTTP server is not listening yet, or was stopped.
     if (app === undefined || server?.port === undefined) return true;
     if (listener === undefined) return false;
@@ -339,6 +345,7 @@ export class HttpServer implements NodeListener {
     tls: ServedTls,
   ): Promise<boolean> {
     await takeover;
+    if (threads.size === 0) return this.#renewOwn(tls);
     const listener = this.#listener;
     if (listener?.share() !== true) return false;
     this.#letGo();

@@ -13,7 +13,7 @@ import { ThreadLink } from "./thread-link.ts";
 export class HttpThreads {
   readonly #config: Config;
   readonly #shared = new SharedNumbers();
-  #threads: readonly ThreadLink[] = [];
+  #threads: ThreadLink[] = [];
   #topics = { broker: {} as unknown, changed: 0 };
   #services: HttpServices | undefined;
   #port = 0;
@@ -32,9 +32,9 @@ export class HttpThreads {
   }
 
   /**
-   * Starts the HTTP threads. Resolves when all of them listen.
+   * Starts the HTTP threads. Resolves when each listens, or is left out with a warning because it cannot start.
    * @param place The port to listen on, which other sockets must be able to share.
-   * @param died Called when a thread has ended unexpectedly.
+   * @param died Called when a thread that has listened ends unexpectedly.
    */
   async start(
     count: number,
@@ -50,13 +50,26 @@ export class HttpThreads {
       config: { ...this.#config, httpThreads: count },
       shared: this.#shared,
     };
-    this.#threads = Array.from(
-      { length: count },
-      (_, i) => new ThreadLink(i + 1, deps, died, () => this.showState()),
-    );
+    const warn = (thread: number, error: unknown): void =>
+      backend.services.logger.warn("http_thread_not_started", {
+        thread,
+        error: error instanceof Error ? error.message : String(error),
+      });
+    for (let number = 1; number <= count; number++)
+      try {
+        this.#threads.push(new ThreadLink(number, deps, died, () => this.showState()));
+      } catch (error) {
+        warn(number, error);
+      }
     this.#showTokens(backend.services.authority);
     this.#showHooks(backend.services.hooks.all);
-    await Promise.all(this.#threads.map((thread) => thread.listen(place)));
+    const listening = this.#threads.map((thread) =>
+      thread.listen(place).catch((error: unknown) => {
+        this.#threads = this.#threads.filter((other) => other !== thread);
+        warn(thread.number, error);
+      }),
+    );
+    await Promise.all(listening);
   }
 
   /** Tells the HTTP threads which tokens and hooks are valid, whether this node accepts writes, and whether their cached topic ids are still valid. */

@@ -60,6 +60,8 @@ export class ThreadLink implements WriteOwner {
   #submittedMs = 0;
   /** Milliseconds since the write was submitted to the disk. HTTP threads get an age, not a time, because each has its own clock. */
   #ageMs = 0;
+  #hasListened = false;
+  #hasEnded = false;
   #isSending = false;
   #isReading = false;
   #hasFrames = false;
@@ -87,8 +89,13 @@ export class ThreadLink implements WriteOwner {
     this.#in = new QueueReader(toLog, this.#take, wake);
     this.requests = new IncomingRequests(deps, this.out, this.send);
     this.#worker.onmessage = ({ data }: MessageEvent<FromHttpThread>) => this.#onMessage(data);
-    const end = (why: string): void =>
-      died(new FatalError("http_thread_failed", `HTTP thread ${number} has ended: ${why}`));
+    const end = (why: string): void => {
+      this.#hasEnded = true;
+      this.#stopped.resolve();
+      if (this.#hasListened)
+        died(new FatalError("http_thread_failed", `HTTP thread ${number} has ended: ${why}`));
+      else this.#giveUp(new Error(why));
+    };
     this.#worker.onerror = (event) => {
       event.preventDefault();
       end(event.message);
@@ -114,7 +121,7 @@ export class ThreadLink implements WriteOwner {
     this.#worker.postMessage(message);
   }
 
-  /** Tells the HTTP thread to listen, and resolves when it does. Port 0 selects a free port. */
+  /** Tells the HTTP thread to listen, and resolves when it does. Port 0 selects a free port. Rejects if it cannot start. */
   listen(place: ListenOptions): Promise<Listening> {
     this.#listening = Promise.withResolvers();
     this.post({ kind: "listen", place });
@@ -130,6 +137,7 @@ export class ThreadLink implements WriteOwner {
 
   /** Stops the HTTP thread's server. If `isForced`, then also terminates the thread. */
   async stop(isForced: boolean): Promise<void> {
+    if (this.#hasEnded) return;
     this.#stopped = Promise.withResolvers();
     this.post({ kind: "stop", isForced });
     await this.#stopped.promise;
@@ -213,15 +221,25 @@ export class ThreadLink implements WriteOwner {
       return;
     }
     if (message.kind === "continue") this.#sendContinue(message.address, message.port);
-    else if (message.kind === "listening") this.#listening.resolve(message.listening);
-    else if (message.kind === "hookRefused")
+    else if (message.kind === "listening") {
+      this.#hasListened = true;
+      this.#listening.resolve(message.listening);
+    } else if (message.kind === "hookRefused")
       this.#services.hooks.counts.get(message.name)?.refuse(message.fault, message.message);
     else if (message.kind === "refused")
       for (const writes of message.writes) this.#services.refusals.refused(writes);
     else if (message.kind === "verify") this.#verify(message.token);
     else if (message.kind === "formerStopped") this.#formerStopped.resolve();
     else if (message.kind === "stopped") this.#stopped.resolve();
-    else this.#listening.reject(new FatalError(message.reason, message.message));
+    else if (this.#hasListened)
+      this.#listening.reject(new FatalError(message.reason, message.message));
+    else this.#giveUp(new Error(message.message));
+  }
+
+  /** Ends a thread that has never listened. It has no clients, so nothing is lost. */
+  #giveUp(error: Error): void {
+    this.#worker.terminate();
+    this.#listening.reject(error);
   }
 
   #verify(token: string): void {

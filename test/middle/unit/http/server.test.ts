@@ -1,7 +1,7 @@
 // The HTTP server in case of failures: writes that are not confirmed, too little memory, no leader, a full disk, and
 // internal errors.
 
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, spyOn, test } from "bun:test";
 import { readTlsMaterial } from "../../../../src/adapters/peers/tls.ts";
 import { limits } from "../../../../src/base/config/mod.ts";
 import { createLogger, silentLogger } from "../../../../src/base/lib/logger.ts";
@@ -415,6 +415,16 @@ test.each([
 
   expect(server.http.renewTls(readTlsMaterial(authority.pathsOf("node1")))).toBe(false);
   expect((await fetch(`${server.url}/health`)).status).toBe(200);
+});
+
+test("a node whose threads cannot start still renews its certificate", async () => {
+  using _ = spyOn(globalThis, "Worker").mockImplementation((): never => {
+    throw new Error("No thread can start");
+  });
+  await using server = await startHttpNode({ RF_HTTP_THREADS: "2" });
+
+  expect(server.http.probe.threads).toBe(0);
+  expect(await server.http.renewTls(readTlsMaterial(authority.pathsOf("node1")))).toBe(true);
 });
 
 test("a read of one topic ignores invalid parameters, as every earlier release did", async () => {

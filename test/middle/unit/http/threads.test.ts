@@ -2,16 +2,12 @@
 // together.
 
 import { expect, spyOn, test } from "bun:test";
-import { loadConfig } from "../../../../src/base/config/mod.ts";
 import { silentLogger } from "../../../../src/base/lib/logger.ts";
 import { fail } from "../../../../src/base/lib/result.ts";
 import { refuse } from "../../../../src/base/model/errors.ts";
 import { HttpServer } from "../../../../src/server/http/server.ts";
-import type { HttpServices } from "../../../../src/server/http/services.ts";
 import { HttpThreads } from "../../../../src/server/http/threads/http-threads.ts";
-import { Authority } from "../../../../src/server/serving/auth.ts";
-import { Completions, WAITER_BITS } from "../../../../src/server/serving/completions.ts";
-import { Hooks } from "../../../../src/server/serving/hooks.ts";
+import { WAITER_BITS } from "../../../../src/server/serving/completions.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { follow, startHttpNode } from "../../../support/sim/http-node.ts";
 
@@ -165,27 +161,56 @@ test.each(["0", "1"])(
   },
 );
 
-test("a thread that ends unexpectedly stops the node with its own error", async () => {
-  const loaded = loadConfig({ argv: [], env: { RF_HTTP_THREADS: "1" }, readFile: () => undefined });
-  if (!loaded.ok) throw new Error("The configuration is valid");
-  const config = { ...loaded.value.config, tokens: undefined as never };
-  const threads = new HttpThreads(config);
+/** Makes each new thread run the file that `fileOf` names for its number, or else its own. */
+function replacedWorkers(fileOf: (thread: number) => string | undefined) {
+  const Real = Worker;
+  const workers: Worker[] = [];
+  globalThis.Worker = class extends Real {
+    constructor(url: string) {
+      super(fileOf(workers.length + 1) ?? url);
+      workers.push(this);
+    }
+  } as typeof Worker;
+  const restore = (): void => {
+    globalThis.Worker = Real;
+  };
+  return { workers, [Symbol.dispose]: restore };
+}
+
+test.each([
+  [[2], 2],
+  [[1, 2, 3], 0],
+])("if the threads %j of three cannot start, the node warns and serves", async (missing, left) => {
+  const gone = new URL("./gone.ts", import.meta.url).href;
+  using _ = replacedWorkers((thread) => (missing.includes(thread) ? gone : undefined));
+  const warned: unknown[] = [];
+  const warn = (event: string, fields?: { thread?: number }) =>
+    warned.push([event, fields?.thread]);
+  const logger = { ...silentLogger, warn, component: () => logger };
+
+  await using node = await startHttpNode({ RF_HTTP_THREADS: "3" }, logger);
+
+  expect(warned.sort()).toEqual(missing.map((thread) => ["http_thread_not_started", thread]));
+  expect(node.http.probe.threads).toBe(left);
+  for (let i = 0; i < 20; i++)
+    expect((await post(`${node.url}/broker/topics/t/produce`, "a")).status).toBe(200);
+});
+
+test("a thread that ends once it listens stops the node with its own error", async () => {
+  using started = replacedWorkers(() => undefined);
   const died = Promise.withResolvers<Error>();
-  const services = {
-    logger: silentLogger,
-    completions: new Completions(),
-    admission: {},
-    memoryGate: {},
-    authority: new Authority([]),
-    hooks: new Hooks([]),
-    broker: { writeGate: () => undefined, topicsChanged: 0 },
-  } as unknown as HttpServices;
-  const answer = (): Response => new Response();
+  const { start } = HttpThreads.prototype;
+  using _start = spyOn(HttpThreads.prototype, "start").mockImplementation(function (
+    this: HttpThreads,
+    count,
+    backend,
+    place,
+  ) {
+    return start.call(this, count, backend, place, died.resolve);
+  });
+  await using _node = await startHttpNode({ RF_HTTP_THREADS: "1" });
 
-  const backend = { services, answer, sendContinue: () => undefined };
-
-  const place = { port: 0, isShared: true };
-  void threads.start(1, backend, place, died.resolve).catch(() => undefined);
+  started.workers[0]?.terminate();
 
   expect(await died.promise).toMatchObject({ reason: "http_thread_failed" });
 });

@@ -9,7 +9,8 @@
 // 1. `#check` compares each partition with its limits. `#oldest` caches the time of its oldest
 //    batch, so most partitions need no read. The others get a search, which stops at the first
 //    record that a work queue keeps. A search that ends in the bucket goes to `PackedRetention`.
-// 2. `#walk` runs all searches in one walk over the log.
+// 2. `#walk` runs all searches in one walk over the log. Before it, `#passGaps` moves a search past
+//    missing records that are due.
 // 3. `#raise` writes the new start offsets. It checks each again first, because a limit may have
 //    been loosened, or a queue may have begun to keep records. It also marks where the deleted
 //    records end (`floors.ts`), which takes a read in a compacted topic. If they end in the bucket, `PackedRetention` takes over.
@@ -18,13 +19,14 @@
 
 import type { Agenda } from "../../base/lib/agenda.ts";
 import { atOnce } from "../../base/lib/later.ts";
-import type { Result } from "../../base/lib/result.ts";
+import { type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import { type RetentionRule, removedBytesOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
 import { floorCommands, recordsEndOf } from "./floors.ts";
+import { passGaps } from "./gap-retention.ts";
 import { leavesPacks, type PackedJob, PackedRetention } from "./packed-retention.ts";
 import type { Queues } from "./queues/queues.ts";
 import type { RecordReads } from "./record-reads.ts";
@@ -65,6 +67,8 @@ interface Pass {
   dueMs: number;
   readonly walk: FloorWalk;
   readonly searches: Searched[];
+  /** The searches in partitions with gaps, until they join the walk. */
+  readonly atGaps: Searched[];
   /** The finished searches that have found a higher start offset. */
   readonly floors: Searched[];
   /** Takes the partitions whose start offsets must be searched in packs. */
@@ -168,6 +172,7 @@ export class RetentionPass {
       dueMs: Infinity,
       walk: new FloorWalk(log.reader, log.segments),
       searches: [],
+      atGaps: [],
       floors: [],
       defer,
       startedMs: this.#replica.clock.monotonicMs(),
@@ -200,7 +205,8 @@ export class RetentionPass {
     }
     if (pass.topicAt < pass.topicIds.length) this.#check(pass);
     if (pass.topicAt < pass.topicIds.length) return;
-    if (!pass.walk.isDone) this.#walk(pass);
+    if (pass.atGaps.length > 0) this.#passGaps(pass);
+    else if (!pass.walk.isDone) this.#walk(pass);
     if (!pass.walk.isDone || pass.isWaiting) return;
     this.#conclude(pass);
     if (pass.floors.length > 0) this.#raise(pass);
@@ -281,8 +287,25 @@ export class RetentionPass {
   #search(pass: Pass, topic: Topic, partition: number, search: FloorSearch): void {
     if (leavesPacks(topic, partition, search)) {
       pass.searches.push({ topic, partition, search });
-      pass.walk.add(search);
+      if (this.#replica.peerRepair.gaps.has(search.key))
+        pass.atGaps.push({ topic, partition, search });
+      else pass.walk.add(search);
     } else this.#defer(pass, topic, partition);
+  }
+
+  #passGaps(pass: Pass): void {
+    pass.isWaiting = true;
+    const term = this.#replica.leadership.term();
+    const passAll = async (): Promise<Result<undefined, Refusal>> => {
+      for (const { topic, partition, search } of pass.atGaps.splice(0)) {
+        await term.after(passGaps(term, this.#replica, topic, partition, search));
+        pass.walk.add(search);
+      }
+      return succeed(undefined);
+    };
+    void term.outcomeOf(passAll()).then(() => {
+      pass.isWaiting = false;
+    });
   }
 
   #defer({ limitsOf, defer }: Pass, topic: Topic, partition: number): void {

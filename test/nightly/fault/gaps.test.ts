@@ -167,6 +167,23 @@ describe.skipIf(!OLD.isBuilt)("a gap", () => {
     await expectNamed(["restore", at("later.backup"), at("restored")], 0);
   });
 
+  test("is passed by retention, of which a reader behind it is told", async () => {
+    await using node = await startNode({ dataDir: copy("expired"), env: SMALL_SEGMENTS });
+    await node.line("records_missing");
+
+    expect((await post(node.url, "/broker/retention", { topic: "orders", ttl_ms: 1000 })).ok).toBe(
+      true,
+    );
+
+    await waitUntil(
+      "the gap is gone",
+      async () => (await metrics(node.url, ["ayder_missing_records"]))[0] === 0,
+    );
+    const late = await call(node.url, `/broker/consume/orders/g/0?offset=${gap.offset + 1}`);
+    expect(await late.json()).toMatchObject({ error: "offset_out_of_range" });
+    expect(late.status).toBe(410);
+  });
+
   test("becomes a hole by a repair, which readers pass", async () => {
     const dataDir = copy("repaired");
     expect((await runCommand(["repair", dataDir])).code).toBe(3);

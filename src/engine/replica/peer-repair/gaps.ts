@@ -39,6 +39,11 @@ export class Gaps {
     return this.#byKey.size === 0;
   }
 
+  /** Whether a partition is known to have a gap. */
+  has(key: number): boolean {
+    return this.#byKey.has(key);
+  }
+
   all(): readonly KnownGap[] {
     return [...this.#byKey.values()].flat();
   }

@@ -197,3 +197,66 @@ test("a snapshot does not replace the only files that have the records of a gap"
 
   for (const node of cluster.founders) expectWhole(node);
 });
+
+/** Two gaps in partition 0 on the leader, which no peer fills. Each record is younger than the one before. */
+function agedGaps() {
+  const cluster = SimCluster.ready({ limits });
+  const topic = cluster.topic("t", 1);
+  const texts = textsOf(0, 120);
+  const timesMs = texts.map((text) => {
+    cluster.pass(100);
+    cluster.produce(topic, text, { partition: 0 });
+    return cluster.nowMs;
+  });
+  const drop = (node, place) => dropFile(node.replica, place, (isDone) => cluster.until(isDone))[0];
+  const leader = cluster.leader();
+  const gaps = [drop(leader, 1), drop(leader, 2)];
+  const judge = spyOn(TombstoneGuard.prototype, "judge").mockReturnValue("never");
+  leader.replica.peerRepair.gaps.findAll();
+  const retain = (rule) => {
+    cluster.good(leader.broker.setRetention({ topic: "t", ...rule }));
+    leader.broker.retentionPass.start();
+    cluster.pass(500);
+    return leader.broker.partition(topic, 0);
+  };
+  const bytesFrom = (offset) => texts.slice(offset).reduce((sum, text) => sum + text.length + 3, 0);
+  const ageMs = (offset) => Math.round(cluster.nowMs - timesMs[offset]);
+  return {
+    cluster,
+    topic,
+    gaps,
+    retain,
+    bytesFrom,
+    ageMs,
+    [Symbol.dispose]: () => judge.mockRestore(),
+  };
+}
+
+test("retention passes a gap only when the record after it has expired", () => {
+  using scene = agedGaps();
+  const { cluster, topic, gaps, retain, bytesFrom, ageMs } = scene;
+  const [first, second] = gaps;
+  const { replica } = cluster.leader();
+
+  expect(retain({ ttlMs: ageMs(first.nextOffset - 10) }).startOffset).toBe(first.firstOffset);
+  const between = retain({ ttlMs: ageMs(first.nextOffset + 5) }).startOffset;
+  expect(between).toBeWithin(first.nextOffset + 1, second.firstOffset);
+  const { startOffset, bytes } = retain({ ttlMs: ageMs(second.nextOffset + 5) });
+
+  expect(startOffset).toBeWithin(second.nextOffset + 1, second.nextOffset + 15);
+  expect(bytes).toBe(bytesFrom(startOffset));
+  expect(replica.state.deletionMarksOf(topic, 0)?.expiredTo).toBe(startOffset);
+  cluster.until(() => replica.peerRepair.gaps.isEmpty);
+});
+
+test("a size limit passes a gap only when the records after it fill the limit", () => {
+  using scene = agedGaps();
+  const { gaps, retain, bytesFrom } = scene;
+  const [, { firstOffset, nextOffset }] = gaps;
+
+  expect(retain({ maxBytes: bytesFrom(nextOffset) + 1 }).startOffset).toBe(firstOffset);
+  expect(retain({ maxBytes: bytesFrom(nextOffset + 3) })).toMatchObject({
+    startOffset: nextOffset + 3,
+    bytes: bytesFrom(nextOffset + 3),
+  });
+});

@@ -16,7 +16,7 @@ const IMPURE =
 /** The broker may wait, but only with a term: what it knew before a wait is void once the leader has changed. */
 const WITHIN_TERM = /\basync\b|#await\b|\bawait term\.(?:after|settled)\(/g;
 /** Functions that only read records wait for the disk directly, because its bytes are valid only until the next wait. */
-const PLAIN_READ = /\bawait (?:batch\b|this\.record\()/g;
+const PLAIN_READ = /\bawait batch\b/g;
 
 /** Modules whose thresholds the simulators randomise. Each threshold must be a field of the module's `tuning.ts`. */
 const TUNED_MODULES = ["raft", "topics", "kv", "log", "replica", "broker"];

@@ -24,7 +24,9 @@ import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import {
   type Account,
   type Budget,
+  inStep,
   LARGE_BYTES,
+  NotReadmitted,
   PUBLIC_GRANT,
   type ReplyReservation,
   readerClassOf,
@@ -79,7 +81,12 @@ let writer = new WireWriter();
 function awaitReply(exchange: Exchange, reply: unknown): void {
   Promise.resolve(reply).then(
     (ready) => exchange.answer(ready),
-    (error: unknown) => exchange.fail(error),
+    (error: unknown) =>
+      exchange.fail(
+        error instanceof NotReadmitted
+          ? new Dismissed("memory", `${exchange.dialect.api.name}: ${error.message}`)
+          : error,
+      ),
   );
 }
 
@@ -336,7 +343,7 @@ export class Connection implements Line {
     this.#running = exchange;
     this.#exchanges.push(exchange);
     shared.stats.countRequest(api.name);
-    const reply = api.handle(decoded.request, exchange);
+    const reply = inStep(this.#step, () => api.handle(decoded.request, exchange));
     if (reply !== ANSWERS_ITSELF) awaitReply(exchange, reply);
     if (WAITING_FOR_MEMBERS.has(api.name)) this.#endStep();
     if (api.isOpen === true) this.#sitDown();

@@ -10,6 +10,7 @@ import {
   type SetRead,
   setOf,
 } from "./pinned-topic.ts";
+import { outsideStep } from "./step.ts";
 
 /** The last read of a cold partition. `loaded`: its block has reached the cache. */
 type Progress = "read" | "waiting" | "loaded" | { readonly failed: PinnedSet | Promise<PinnedSet> };
@@ -100,7 +101,10 @@ export class ColdPartitions {
     );
     cancels.push(this.onLoaded(resolve));
     if (subscribe !== undefined) cancels.push(subscribe(resolve));
-    await promise;
-    for (const cancel of cancels) cancel();
+    try {
+      await outsideStep(() => promise);
+    } finally {
+      for (const cancel of cancels) cancel();
+    }
   }
 }

@@ -9,9 +9,10 @@
 // - Without headroom, the thread collects garbage. If that does not help and no step is left to end, the step is refused.
 //
 // A work class is one kind of work of one scope. Its steps begin in the order of their arrival, and classes take turns. So steps that
-// wait for a slow disk or bucket hold up only their own class. Each thread has a gate, and all share their estimates.
+// wait for a slow disk hold up only their own class. Each thread has a gate, and all share their estimates.
 //
-// A step must not wait for a client or for another step of its class, and a read must not wait for a majority.
+// A step leaves the gate while it waits for the bucket, a query process or a client (`step.ts`). It must not wait for another step
+// of its class, and a read must not wait for a majority.
 
 import { type Config, limits } from "../../base/config/mod.ts";
 import { collector } from "../../base/lib/collector.ts";
@@ -20,6 +21,7 @@ import { fail, type Result } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Shares } from "../../base/model/shares.ts";
+import { inStep, NotReadmitted, type OnTurn, type Place, Step } from "./step.ts";
 
 /** Work on at most this many bytes bypasses the gate. */
 export const LARGE_BYTES = 65_536;
@@ -44,18 +46,11 @@ const POLL_MS = 20;
  */
 const AT = { lasting: 0, queries: 1, lingering: 2, held: 3 };
 
-/** One piece of large work, from its request to its `end`. */
-export interface Step {
+interface Entry extends Place {
   readonly bytes: number;
-  readonly isWaiting: boolean;
-  /** Gives back the step's headroom, or its place in the class. May be called more than once. */
-  end(): void;
-}
-
-interface Entry extends Step {
   isWaiting: boolean;
   readonly askedMs: number;
-  readonly onTurn: (refusal?: Refusal) => void;
+  readonly onTurn: OnTurn;
 }
 
 class WorkClass {
@@ -70,6 +65,11 @@ export interface GateLink {
   /** The thread's number, from 1. */
   readonly thread: number;
   readonly memory: SharedArrayBuffer;
+}
+
+function asRefusal(error: unknown): Result<never, Refusal> {
+  if (error instanceof NotReadmitted) return fail(error.refusal);
+  throw error;
 }
 
 /** Admits the large work of one thread. */
@@ -175,8 +175,12 @@ export class MemoryGate {
   }
 
   /** Asks for a step. If it `isWaiting`, `onTurn` is called later: when it has begun, or with its refusal. */
-  ask(kind: string, scope: Scope, bytes: number, onTurn: Entry["onTurn"]): Step {
+  ask(kind: string, scope: Scope, bytes: number, onTurn: OnTurn): Step {
     const key = `${kind} ${this.#shares.ownerOf(scope)}`;
+    return new Step(bytes, (onPlaced) => this.#enter(key, bytes, onPlaced), onTurn);
+  }
+
+  #enter(key: string, bytes: number, onTurn: OnTurn): Place {
     const workClass = this.#classes.getOrInsertComputed(key, () => new WorkClass());
     const askedMs = performance.now();
     let hasEnded = false;
@@ -210,13 +214,13 @@ export class MemoryGate {
     const begin = (): ReturnType<typeof task> => {
       let outcome: ReturnType<typeof task> | undefined;
       try {
-        outcome = task();
-        return outcome instanceof Promise ? outcome.finally(step.end) : outcome;
+        outcome = inStep(step, task);
+        return outcome instanceof Promise ? outcome.catch(asRefusal).finally(step.end) : outcome;
       } finally {
         if (!(outcome instanceof Promise)) step.end();
       }
     };
-    let onTurn: Entry["onTurn"];
+    let onTurn: OnTurn;
     const step = this.ask(kind, scope, bytes, (refusal) => onTurn(refusal));
     if (!step.isWaiting) return begin();
     return new Promise((resolve) => {

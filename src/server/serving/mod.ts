@@ -39,7 +39,7 @@ export { searchJobs } from "./job-search.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal, Subscribe } from "./long-polls.ts";
 export { type LostReader, type LostReaders, mayHaveLost } from "./lost-records.ts";
-export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES, type Step } from "./memory-gate.ts";
+export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES } from "./memory-gate.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { Claim, Permit, Use } from "./permits.ts";
 export { Overtaken, outcomeOf, type PinnedSet, PinnedTopic, type SetRead } from "./pinned-topic.ts";
@@ -52,6 +52,7 @@ export { Refusals, type RefusedWrites, type Trouble } from "./refusals.ts";
 export type { ReplyReservation } from "./reply-memory.ts";
 export { type NodeListener, Serving } from "./serving.ts";
 export { looksExpired } from "./signed-tokens.ts";
+export { currentStep, inStep, NotReadmitted, outsideStep, type Step } from "./step.ts";
 export {
   createOnDemand,
   findReadable,

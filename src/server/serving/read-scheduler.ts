@@ -3,7 +3,8 @@
 // order. So reads delay writes, heartbeats and health checks by no more than that.
 
 import { limits } from "../../base/config/mod.ts";
-import { isColdWait } from "../../base/model/cold-reads.ts";
+import { ColdWait } from "../../base/model/cold-reads.ts";
+import { currentStep, inStep } from "./step.ts";
 
 /**
  * Schedules the reads of all consumers of a node. Writes have priority: while writes are in flight, reads pause briefly
@@ -28,14 +29,18 @@ export class ReadScheduler {
     return this.#usedMs < limits.READ_PASS_MS && this.#onDisk < limits.READS_ON_DISK_MAX;
   }
 
-  /** Builds a reply chunk, some 100 KiB of records, now or in a later event-loop iteration. */
+  /**
+   * Builds a reply chunk, some 100 KiB of records, now or in a later event-loop iteration. If it must wait for the bucket,
+   * the caller's step leaves the memory gate, and the chunk is built once the gate has admitted it again.
+   */
   run<T>(make: () => T): T | Promise<Awaited<T>> {
     if (this.#waiting.length === 0 && this.#hasTime) return this.#make(make);
     this.#countPass();
+    const step = currentStep();
     return new Promise((resolve, reject) => {
       this.#waiting.push(() => {
         try {
-          resolve(this.#make(make) as Awaited<T>);
+          resolve(inStep(step, () => this.#make(make)) as Awaited<T>);
         } catch (error) {
           reject(error);
         }
@@ -46,7 +51,11 @@ export class ReadScheduler {
   #make<T>(make: () => T): T {
     const made = this.count(make);
     // A wait for the bucket takes no turn: a bucket that hangs would stop all reads from the disk.
-    if (made instanceof Promise && !isColdWait(made)) {
+    if (made instanceof ColdWait) {
+      const step = currentStep();
+      step?.pause();
+      if (step !== undefined) made.origin.beforeUse = step.resume;
+    } else if (made instanceof Promise) {
       this.#onDisk += 1;
       const end = (): void => {
         this.#onDisk -= 1;

@@ -9,6 +9,7 @@ import type { Shares } from "../../base/model/shares.ts";
 import type { Alarms } from "./alarms.ts";
 import { Budget, overloaded } from "./budget.ts";
 import { type MemoryGate, SLIGHT_BYTES } from "./memory-gate.ts";
+import { outsideStep } from "./step.ts";
 
 /** The memory reservation for the bytes of one reply that its client has not read yet. */
 export interface ReplyReservation {
@@ -100,11 +101,9 @@ export class ReplyMemory {
     const owner = this.#shares.ownerOf(scope);
     if (!this.#waiting.has(owner) && this.hasRoom(owner)) return undefined;
     this.#cancelCheck ??= this.#alarms.after(limits.REPLY_HEADROOM_CHECK_MS, this.#check);
-    return new Promise((resolve) => {
-      const line = this.#waiting.get(owner) ?? [];
-      line.push(resolve);
-      this.#waiting.set(owner, line);
-    });
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#waiting.getOrInsert(owner, []).push(resolve);
+    return outsideStep(() => promise);
   }
 
   /** Runs on a timer while replies wait for memory: no event signals that a stalled client can be disconnected. */

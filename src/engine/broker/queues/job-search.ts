@@ -23,6 +23,7 @@ import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { type Budget, newestFirst, type Queue, type Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
+import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { failureOf, originOf } from "./letter-headers.ts";
 import { copiesOf, type ReadRecords, type RecordRange, type TimedRecord } from "./record-range.ts";
@@ -244,25 +245,31 @@ export class JobSearch {
   }
 
   /** The job at a place, in any state. */
-  async at(
+  at(
     queue: Queue,
     topic: Topic,
     index: UnreadIndex,
     place: PartitionOffset,
   ): Promise<Job & { readonly state: JobState | "settled" }> {
     const { partition, offset } = place;
-    const record = await this.record(topic, place);
-    const batch = record && this.#read({ topicId: topic.id, ...place, maxRecords: 1, maxBytes: 1 });
-    const found = batch instanceof Promise ? await batch : batch;
-    const [metadata] = found ? describeAll(queue, partition, offset, found).records : [];
-    const job = this.#metadataAt(index, place, metadata);
-    if (job.state !== "settled") return { ...job, record };
-    const nowMs = this.#replica.writes.entryMs;
-    return {
-      ...job,
-      record,
-      successor: this.#successor(queue, place, metadata?.keyHash ?? 0, nowMs),
+    const jobOf = (
+      record?: TimedRecord,
+      metadata?: UnreadRecord,
+    ): Job & { readonly state: SearchedState } => {
+      const job = this.#metadataAt(index, place, metadata);
+      if (job.state !== "settled") return { ...job, record };
+      const nowMs = this.#replica.writes.entryMs;
+      return {
+        ...job,
+        record,
+        successor: this.#successor(queue, place, metadata?.keyHash ?? 0, nowMs),
+      };
     };
+    const take = (batch: RecordBatch): ReturnType<typeof jobOf> => {
+      const [record] = copiesOf(batch, offset, 1).records;
+      return jobOf(record, record && describeAll(queue, partition, offset, batch).records[0]);
+    };
+    return this.#readIntact(topic, place, 1, take, jobOf);
   }
 
   /** @param metadata Undefined if the record cannot be read. */
@@ -375,22 +382,36 @@ export class JobSearch {
     );
   }
 
-  /** Copies the next records. Those damaged on the disk must not hide the other jobs, so they count as missing. */
-  async #records(
+  /** Copies the next records. */
+  #records(
     topic: Topic,
     place: PartitionOffset,
     maxRecords: number,
   ): Promise<RecordRange<TimedRecord>> {
     const { offset } = place;
+    const take = (batch: RecordBatch) => copiesOf(batch, offset, maxRecords);
+    const none = () => ({ from: offset, to: offset, offsets: [], records: [] });
+    return this.#readIntact(topic, place, maxRecords, take, none);
+  }
+
+  /**
+   * Records that are damaged on the disk must not hide the other jobs, so they count as missing. It is not `async`, so that a
+   * wait for the bucket stays a `ColdWait`.
+   */
+  #readIntact<T>(
+    topic: Topic,
+    { partition, offset }: PartitionOffset,
+    maxRecords: number,
+    take: (batch: RecordBatch) => T,
+    missing: () => T,
+  ): Promise<T> {
     const maxBytes = this.#tuning.queueReadAheadBytes;
-    const batch = this.#read({ topicId: topic.id, ...place, maxRecords, maxBytes });
-    try {
-      return copiesOf(batch instanceof Promise ? await batch : batch, offset, maxRecords);
-    } catch (error) {
-      if (error instanceof DamagedRecords && !(error instanceof ColdFailure))
-        return { from: offset, to: offset, offsets: [], records: [] };
+    const batch = this.#read({ topicId: topic.id, partition, offset, maxRecords, maxBytes });
+    const taken = batch instanceof Promise ? batch.then(take) : Promise.try(take, batch);
+    return taken.catch((error: unknown) => {
+      if (error instanceof DamagedRecords && !(error instanceof ColdFailure)) return missing();
       throw error;
-    }
+    });
   }
 }
 

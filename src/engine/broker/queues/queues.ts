@@ -453,13 +453,16 @@ export class Queues {
     return step.then(succeed);
   }
 
-  /** The job at a place, as of all that this leader has accepted. */
+  /** Resolves once all that this leader has accepted is applied, to a function that reads the job at a place. */
   job(
     name: QueueName,
     place: PartitionOffset,
-  ): Promise<Result<Job & { readonly state: JobState | "settled" }, Refusal>> {
-    return settled(this.#replica, () => {
-      const found = this.#find(name.topic, name.group);
+  ): Promise<
+    Result<() => Promise<Result<Job & { readonly state: JobState | "settled" }, Refusal>>, Refusal>
+  > {
+    const read = () => {
+      const gate = this.#replica.isLeading ? undefined : this.#replica.gate.refusal;
+      const found = gate === undefined ? this.#find(name.topic, name.group) : fail(gate);
       if (!found.ok) return Promise.resolve(found);
       const { queue, topic } = found.value;
       const { partition, offset } = place;
@@ -470,7 +473,8 @@ export class Queues {
         return Promise.resolve(fail(refuse("not_found", message)));
       }
       return this.#search.at(queue, topic, this.#counts.indexOf(queue), place).then(succeed);
-    });
+    };
+    return settled(this.#replica, () => Promise.resolve(succeed(read)));
   }
 
   /** The dead jobs that a queue keeps, after a mark. Each reads its record when it is called. */

@@ -4,7 +4,14 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Query, QueryHost, ReplyForm } from "../../../query/runner/mod.ts";
 import { putSlice, SCHEMAS_SOURCE } from "../../../query/runner/mod.ts";
-import { outcomeOf, overloaded, type PinnedTopic, readChunk, readGate } from "../../serving/mod.ts";
+import {
+  outcomeOf,
+  outsideStep,
+  overloaded,
+  type PinnedTopic,
+  readChunk,
+  readGate,
+} from "../../serving/mod.ts";
 import { ChunkedReply } from "../reply/chunked-reply.ts";
 import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
@@ -79,7 +86,9 @@ export async function runByProcess(
   if (!release.ok) return release;
   const pieces: Uint8Array[] = [];
   const send = (piece: Uint8Array): Promise<boolean> => Promise.resolve(pieces.push(piece) > 0);
-  const ending = await run(services, call, { ...request, timeMsMax, send }).finally(release.value);
+  const ending = await outsideStep(() =>
+    run(services, call, { ...request, timeMsMax, send }).finally(release.value),
+  );
   return ending.ok ? succeed(Buffer.concat([...pieces, ending.value.piece])) : ending;
 }
 

@@ -10,6 +10,7 @@ import { smallHeaders } from "../../../base/model/packed-headers.ts";
 import { shownBytes } from "../../../base/model/shown-bytes.ts";
 import type { Job, JobState, KeptMark, QueueName } from "../../../engine/broker/mod.ts";
 import {
+  currentStep,
   findTopic,
   type Grant,
   newestDeadJobs,
@@ -162,6 +163,8 @@ async function oldestReadyMs(
     search.catch(() => undefined),
     Bun.sleep(2 * limits.JOB_SEARCH_STEP_MS),
   ]);
+  // A search that still waits for the bucket has paused the step.
+  await currentStep()?.resume();
   return found?.ok ? found.value.items[0] : undefined;
 }
 
@@ -182,7 +185,7 @@ function showHistory({ broker, monitor }: HttpServices, call: Call): Outcome {
   return succeed(jsonReply({ ok: true, now_ms: Date.now(), readings }));
 }
 
-async function showJob({ broker, deadlines }: HttpServices, call: Call): Promise<Outcome> {
+async function showJob({ broker, deadlines, reading }: HttpServices, call: Call): Promise<Outcome> {
   const path = checkPath(JobPath, call.params);
   if (!path.ok) return path;
   const query = checkQuery(JobQuery, call.request.url);
@@ -190,7 +193,9 @@ async function showJob({ broker, deadlines }: HttpServices, call: Call): Promise
   const gate = broker.leaderGate();
   if (gate !== undefined) return fail(gate);
   const { partition, offset } = path.value;
-  const found = await deadlines.bound(broker.queues.job(path.value, { partition, offset }));
+  const read = await deadlines.bound(broker.queues.job(path.value, { partition, offset }));
+  if (!read.ok) return read;
+  const found = await reading.run(read.value);
   if (!found.ok) return found;
   const job = shownJob(found.value, query.value.encoding === "b64");
   return succeed(jsonReply({ ok: true, state: found.value.state, ...job }));

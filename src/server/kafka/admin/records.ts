@@ -1,7 +1,7 @@
 // DeleteRecords and DescribeLogDirs: where the partitions begin, and how large they are.
 
 import { statfsSync } from "node:fs";
-import { PinnedTopic } from "../../serving/mod.ts";
+import { outsideStep, PinnedTopic } from "../../serving/mod.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE, codeOf } from "../codes.ts";
 import { catchUp } from "../locate.ts";
@@ -46,14 +46,17 @@ async function deleteBefore(
   // Records that an open transaction holds back stay. The reply tells the real start.
   const beforeOffset = offset === AT_END ? nextOffset : Math.min(offset, nextOffset);
   if (beforeOffset <= startOffset) return { startOffset };
-  const deleted = await call.serving.deadlines.bound(
-    call.broker.deleteBefore({ topic: name, partition, beforeOffset }).then((outcome) => {
-      const fields = { topic: name, partition, before_offset: beforeOffset };
-      if (outcome.ok) call.serving.audit.changed(call.grant, "DeleteRecords", fields);
-      return outcome;
-    }),
-    commitMs(call, timeoutMs),
-  );
+  const remove = () =>
+    call.serving.deadlines.bound(
+      call.broker.deleteBefore({ topic: name, partition, beforeOffset }).then((outcome) => {
+        const fields = { topic: name, partition, before_offset: beforeOffset };
+        if (outcome.ok) call.serving.audit.changed(call.grant, "DeleteRecords", fields);
+        return outcome;
+      }),
+      commitMs(call, timeoutMs),
+    );
+  // A start inside a pack needs the bucket.
+  const deleted = await (held.isCold(partition, beforeOffset) ? outsideStep(remove) : remove());
   return deleted.ok ? { startOffset: beforeOffset } : { error: codeOf(deleted.error) };
 }
 

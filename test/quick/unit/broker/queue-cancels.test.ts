@@ -29,7 +29,8 @@ const together = (jobs, all, state) =>
   all.map((which) => cancelling(jobs, which, state)).map((one) => jobs.node.good(one).discarded);
 const tableOf = (jobs) => jobs.node.replica.state.queues;
 const stateOf = (jobs, offset) =>
-  jobs.node.good(jobs.node.broker.queues.job(QUEUE, { partition: 0, offset })).state;
+  jobs.node.good(jobs.node.good(jobs.node.broker.queues.job(QUEUE, { partition: 0, offset }))())
+    .state;
 
 function drain(jobs) {
   const offsets = [];

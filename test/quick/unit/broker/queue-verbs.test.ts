@@ -14,7 +14,8 @@ const discard = (jobs, more) =>
 const revive = (jobs, more = {}) =>
   jobs.node.good(jobs.node.broker.queues.admin.revive({ ...ALL, ...more }));
 const stateOf = (jobs, offset) =>
-  jobs.node.good(jobs.node.broker.queues.job(QUEUE, { partition: 0, offset })).state;
+  jobs.node.good(jobs.node.good(jobs.node.broker.queues.job(QUEUE, { partition: 0, offset }))())
+    .state;
 const kept = (jobs) =>
   jobs.node.broker.queues
     .keptJobs(QUEUE, false, undefined)

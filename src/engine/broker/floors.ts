@@ -42,21 +42,20 @@ export function floorCommands(
 }
 
 /**
- * The offset after a partition's last record in `[from, end)`; `from` if there is none. The state knows the aborted ranges on
- * the disks, and a repair's holes are such ranges. Only a read shows the holes in packs and those of compaction. A damaged place
- * counts as a record. Fails if the bucket does not answer.
+ * The offset after a partition's last record below `end`; its start offset if there is none. The state knows the aborted ranges on
+ * the disks and at the end of the packs, and a repair's holes are such ranges. So whole packs expire without the bucket. Only a read
+ * shows the holes inside packs and those of compaction. A damaged place counts as a record. Fails if the bucket does not answer.
  */
 export async function recordsEndOf(
   term: Term,
   records: Pick<RecordReads, "read">,
   topic: Topic,
   partition: number,
-  from: number,
   end: number,
 ): Promise<Result<number, Refusal>> {
+  const isKnown = !topic.settings.mayHaveHoles && end >= (topic.packedEnd[partition] ?? 0);
   const hasRecord = async (first: number, to: number): Promise<boolean> => {
-    if (!topic.settings.mayHaveHoles && first >= (topic.packedEnd[partition] ?? 0))
-      return recordCountOf(topic, partition, first, to) > 0;
+    if (isKnown) return recordCountOf(topic, partition, first, to) > 0;
     for (let offset = first; offset < to; ) {
       const batch = records.read({
         topicId: topic.id,
@@ -72,7 +71,7 @@ export async function recordsEndOf(
     }
     return false;
   };
-  let [low, high] = [from, end];
+  let [low, high] = [topic.startOffset[partition] ?? 0, end];
   try {
     for (let probe = end - 1; low < high; probe = Math.floor((low + high) / 2))
       if (await term.after(hasRecord(probe, high))) low = probe + 1;

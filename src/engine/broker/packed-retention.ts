@@ -97,12 +97,10 @@ export class PackedRetention {
       const search = job.searchOf();
       const isPacked = search.offset < (topic.packedEnd[partition] ?? 0);
       if (!isPacked || this.#replica.state.byId(topic.id) !== topic) continue;
-      const from = search.offset;
-      const isPast = leavesPacks(topic, partition, search);
-      const advanced = isPast ? DONE : await term.after(this.#controls.packs.advance(search));
+      const advanced = await term.after(this.#controls.packs.advance(search));
       if (!advanced.ok) return advanced;
       const end = await term.after(
-        recordsEndOf(term, this.#records, topic, partition, from, search.offset),
+        recordsEndOf(term, this.#records, topic, partition, search.offset),
       );
       const raised = end.ok ? await term.after(this.#raise(job, search, end.value)) : end;
       if (!raised.ok) return raised;

@@ -13,7 +13,7 @@
 //    missing records that are due.
 // 3. `#raise` writes the new start offsets. It checks each again first, because a limit may have
 //    been loosened, or a queue may have begun to keep records. It also marks where the deleted
-//    records end (`floors.ts`), which takes a read in a compacted topic. If they end in the bucket, `PackedRetention` takes over.
+//    records end (`floors.ts`), which takes a read in a compacted topic.
 //
 // The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
@@ -88,7 +88,7 @@ interface RetentionDependencies {
   readonly controls: Controls;
   readonly rocket: RocketTopics;
   readonly queues: Pick<Queues, "keptOffset">;
-  readonly records: Pick<RecordReads, "read" | "localStart">;
+  readonly records: Pick<RecordReads, "read">;
 }
 
 /** Enforces retention by raising the start offsets of partitions. Runs one pass at a time. */
@@ -393,28 +393,21 @@ export class RetentionPass {
     const floors = pass.floors.splice(0, this.#tuning.floorsPerEntryMax);
     pass.isWaiting = true;
     const term = this.#replica.leadership.term();
-    const raised = this.#readEnds(term, pass, floors).then((ends) => this.#submit(pass, ends));
+    const raised = this.#readEnds(term, floors).then((ends) => this.#submit(pass, ends));
     void term.outcomeOf(raised).then(() => {
       pass.isWaiting = false;
     });
   }
 
-  /** The floors that need no bucket, each with the end of the records that it deletes. */
-  async #readEnds(
-    term: Term,
-    pass: Pass,
-    floors: readonly Searched[],
-  ): Promise<[Searched, number][]> {
+  /** The floors, each with the end of the records that it deletes. */
+  async #readEnds(term: Term, floors: readonly Searched[]): Promise<[Searched, number][]> {
     const ends: [Searched, number][] = [];
     for (const floor of floors) {
       const { topic, partition, search } = floor;
-      const from = this.#records.localStart(topic.id, partition);
-      const hasPacked = from > (topic.startOffset[partition] ?? 0);
       const end = await term.after(
-        recordsEndOf(term, this.#records, topic, partition, from, search.offset),
+        recordsEndOf(term, this.#records, topic, partition, search.offset),
       );
-      if (end.ok && (end.value > from || !hasPacked)) ends.push([floor, end.value]);
-      else this.#defer(pass, topic, partition);
+      if (end.ok) ends.push([floor, end.value]);
     }
     return ends;
   }

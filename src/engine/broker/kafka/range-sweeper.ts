@@ -121,15 +121,16 @@ export class RangeSweeper {
   /** The offset below which the aborted ranges go. Those of packed records serve only to count, and stay unless room is short. */
   #floorOf(topic: Topic, partition: number, from: number, isCrowded: boolean): number {
     const start = topic.startOffset[partition] ?? 0;
-    let floor = isCrowded ? Math.max(start, topic.packedEnd[partition] ?? 0) : start;
-    const [ranges, end] = [topic.ranges.get(partition), topic.nextOffset[partition] ?? 0];
+    const [ranges, packedEnd] = [topic.ranges.get(partition), topic.packedEnd[partition] ?? 0];
+    let floor = isCrowded ? Math.max(start, packedEnd) : start;
     // One step gets no further than this range.
     const [later] =
       floor > from ? (ranges?.after(from).drop(this.#tuning.rangesSweptMax) ?? []) : [];
     floor = Math.min(floor, later?.first ?? floor);
-    // A group that has committed the last record would lag behind a hole at the end for good.
+    // A hole at the end of the packs stays. Retention would take it for lost records, and if it ends the partition, a group that
+    // has committed the last record would lag behind it for good.
     for (const [first, next] of ranges?.aborted(from, floor) ?? [])
-      if (ranges?.abortedTo(next, end) === end) floor = first;
+      if (ranges?.abortedTo(next, packedEnd) === packedEnd) floor = first;
     // A queue would count the holes ahead of it as ready, or as lost.
     for (const queue of this.#replica.state.queues.all(topic.id))
       floor = Math.min(floor, queue.nextOf(partition));

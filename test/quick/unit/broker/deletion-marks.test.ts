@@ -69,31 +69,36 @@ test("aborted offsets are no loss, although their ranges go with them", () => {
 test.each([
   { later: "a packed record", isPacked: true },
   { later: "a record on the disk", isPacked: false },
-])("aborted offsets that packs have forgotten are no loss, before $later", ({ isPacked }) => {
-  const node = SimNode.ready(simDisk(), {
-    limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, tailBytes: 1 << 14 },
-    tuning: { broker: { retentionPassMs: 0, packedRangesKept: 0 } },
-  });
-  const [topic, filler] = [node.topic("t"), node.topic("filler")];
-  const producer = new SimTransactor(() => node, "p");
-  write(node, topic, "a", "b");
-  producer.write(topic, 0, ["2", "3", "4", "5"]);
-  producer.end(false);
-  pass(node, 200_000);
-  if (isPacked) write(node, topic, "kept");
-  for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
-  startTiering(node, {});
-  runFor(node, 60_000);
-  if (!isPacked) write(node, topic, "kept");
-  runFor(node, 5000);
-  expect(node.broker.localStart(topic, 0)).toBe(isPacked ? 7 : 6);
-  expect(node.replica.state.transactions.rangeCount).toBe(0);
+])(
+  "aborted offsets in packs are no loss without room for their ranges, before $later",
+  ({ isPacked }) => {
+    const node = SimNode.ready(simDisk(), {
+      limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, tailBytes: 1 << 14 },
+      tuning: { broker: { retentionPassMs: 0, packedRangesKept: 0 } },
+    });
+    const [topic, filler] = [node.topic("t"), node.topic("filler")];
+    const producer = new SimTransactor(() => node, "p");
+    write(node, topic, "a", "b");
+    producer.write(topic, 0, ["2", "3", "4", "5"]);
+    producer.end(false);
+    pass(node, 200_000);
+    if (isPacked) write(node, topic, "kept");
+    for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
+    const { store } = startTiering(node, {});
+    runFor(node, 60_000);
+    if (!isPacked) write(node, topic, "kept");
+    runFor(node, 5000);
+    expect(node.broker.localStart(topic, 0)).toBe(isPacked ? 7 : 6);
+    expect(node.replica.state.transactions.rangeCount).toBe(isPacked ? 0 : 1);
+    // Whole packs expire without the bucket.
+    if (!isPacked) store.objects.clear();
 
-  node.good(node.broker.setRetention({ topic: "t", partition: undefined, ttlMs: 150_000 }));
-  runFor(node, 10_000);
+    node.good(node.broker.setRetention({ topic: "t", partition: undefined, ttlMs: 150_000 }));
+    runFor(node, 10_000);
 
-  expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo: 2 });
-});
+    expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo: 2 });
+  },
+);
 
 test.each([1, 7, 20])("compacted offsets behind %d records are no loss", (records) => {
   const node = SimNode.ready(simDisk(), { limits: { segmentsKept: 0 } });

@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: "Queries find little memory, and the node may run out of it: ayder_memory_bytes shows what takes it"
       - alert: AyderMemoryPoolFilling
-        expr: topk by (instance) (1, ayder_memory_pool_used_bytes{owner!="code"}) and ignoring (owner) sum without (owner) (ayder_memory_pool_used_bytes) > 0.75 * ayder_memory_pool_bytes
+        expr: topk by (instance) (1, ayder_memory_pool_used_bytes) and ignoring (owner) sum without (owner) (ayder_memory_pool_used_bytes) > 0.75 * ayder_memory_pool_bytes
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -335,7 +335,7 @@ export const ConfigSchema = v.object({
     undefined,
     FEATURE_LEVEL_MIN,
     FEATURE_LEVEL,
-    "The highest feature level to which this node lets the log be upgraded. Default: the highest level of this version. To be able to downgrade later, set it to the current level before an upgrade, and remove it once you keep the new version.",
+    "The highest feature level to which this node lets the log be upgraded. Default: the highest level of this version. To be able to downgrade later, set it to the current level before an upgrade, and remove it once you keep the new version. A log below level 8 always rises, and only a backup leads back.",
   ),
   ...BUCKET_FIELDS,
   RF_HA_ENABLED: onOff(

@@ -1,5 +1,6 @@
 // Names the reason why a node serves no reads.
 
+import { FEATURE_LEVEL_MIN } from "../../base/model/features.ts";
 import type { Replica } from "../replica/mod.ts";
 
 /** Why a follower's data only gets older, so that a load balancer should choose another node; empty if it keeps up. */
@@ -18,12 +19,15 @@ export function whyStale(replica: Replica): string {
 /** Why a node is not ready, as a machine-readable code; empty if it is. */
 export function whyNotReady(replica: Replica): string {
   if (replica.isReady) return whyStale(replica) || whyLeftBehind(replica);
-  const { appliedIndex, gate, isRemoved, raft, wasMember } = replica;
+  const { appliedIndex, gate, isRemoved, raft, state, wasMember } = replica;
   if (gate.isStopping) return "stopping";
   if (isRemoved && wasMember) return "removed";
   // A new node does not count as a cluster member until it has replayed the log up to the entry that adds it.
   if (isRemoved) return appliedIndex === 0 ? "waits_to_be_added" : "replaying";
   // This node has lost data, and only a leader can re-sync it. If a majority of the nodes has lost its data, no leader will ever be elected.
   if (raft.isFenced) return raft.leaderId === undefined ? "waits_for_majority" : "repairing";
-  return raft.leaderId === undefined ? "no_leader" : "replaying";
+  if (raft.leaderId === undefined) return "no_leader";
+  // A leader of 0.9.0 keeps a low level while any member is absent.
+  const isCaughtUp = raft.leaderId !== raft.nodeId && raft.terms.at(appliedIndex) === raft.term;
+  return isCaughtUp && state.featureLevel < FEATURE_LEVEL_MIN ? "level_too_low" : "replaying";
 }

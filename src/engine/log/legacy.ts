@@ -1,10 +1,10 @@
 // Reads what only early releases have written into a data directory or a backup.
 
-import type { Files } from "./disk.ts";
+import { type Files, isUnreadable, type ReadableFiles } from "./disk.ts";
 import { corrupt } from "./format/damage.ts";
 import { fileName } from "./format/files.ts";
 import { type Manifest, type SealedSegment, unbrokenTo } from "./format/manifest.ts";
-import { ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "./format/segment.ts";
+import { FRAME_BYTES, SEGMENT_DATA_START } from "./format/segment.ts";
 import { StateFileReader } from "./state/state-file.ts";
 
 /**
@@ -19,9 +19,20 @@ export function withoutGap(files: Files, manifest: Manifest): Manifest {
   return { ...manifest, compacted: header.chain };
 }
 
-/** Whether a segment is one that the repairs up to 0.5.0 wrote for lost records. Only its index and its delta say which. */
-export const isPlaceholder = ({
-  terms,
-  validBytes,
-}: Pick<SealedSegment, "terms" | "validBytes">): boolean =>
-  terms.length === 0 && validBytes === SEGMENT_DATA_START + ENTRY_HEADER_BYTES;
+/**
+ * Whether a segment is one that the repairs up to 0.5.0 wrote for lost records. Only its index and its delta say which. It has
+ * zeros where an ordinary segment of this size has an empty write.
+ */
+export function isPlaceholder(
+  files: ReadableFiles,
+  { sequence, terms, validBytes }: SealedSegment,
+): boolean {
+  if (terms.length > 0 || validBytes !== SEGMENT_DATA_START + FRAME_BYTES) return false;
+  const frame = new Uint8Array(FRAME_BYTES);
+  try {
+    files.read(fileName(sequence, "log"), SEGMENT_DATA_START, frame);
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+  }
+  return frame.every((byte) => byte === 0);
+}

@@ -50,7 +50,7 @@ import {
   noteEntry,
 } from "./live-segment.ts";
 import type { DiskJobs, LogEvent } from "./maintenance/disk-jobs.ts";
-import { type LogLimits, Maintenance } from "./maintenance/maintenance.ts";
+import { type Allowed, type LogLimits, Maintenance } from "./maintenance/maintenance.ts";
 import { ArchiveRepair } from "./peer-repair/archive-repair.ts";
 import { IncomingFiles, type Origin } from "./peer-repair/incoming-files.ts";
 import { SegmentRepair } from "./peer-repair/segment-repair.ts";
@@ -199,14 +199,14 @@ export class SegmentLog {
     this.onCompacted(this.segments.compacted.index);
   }
 
-  /** Advances the work that frees disk space, which throttles itself. @param mayRewrite If false, files are only compressed. */
-  reclaim(nowMs: number, floors: Floors, mayRewrite = true): void {
+  /** Advances the work that frees disk space, which throttles itself. */
+  reclaim(nowMs: number, floors: Floors, allowed: Allowed = "all"): void {
     this.#maintenance.reclaim(
       nowMs,
       floors,
       this.probe.writtenBytes,
       this.reader.files.walkedBytes,
-      mayRewrite,
+      allowed,
     );
   }
 

@@ -519,8 +519,10 @@ export class Replica {
   #reclaim(): void {
     const now = this.clock.monotonicMs();
     const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
-    // Releases of a lower level would open the directory, but not understand today's archives.
-    this.log.reclaim(now, floors, this.state.featureLevel >= FEATURE_LEVEL_MIN);
+    // The release that wrote a log of a lower level must open it until the node has a leader. A node that catches up needs
+    // compression for room, and early releases would misread today's archives.
+    const early = this.raft.leaderId === undefined ? "nothing" : "compression";
+    this.log.reclaim(now, floors, this.state.featureLevel >= FEATURE_LEVEL_MIN ? "all" : early);
     this.compaction.tick(now);
   }
 

@@ -5,6 +5,7 @@ import { METADATA } from "../../../src/server/kafka/metadata.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort } from "../../support/kafka.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 import { send } from "../../support/process/cluster-client.ts";
+import { headersOf } from "../../support/process/node-client.ts";
 
 setDefaultTimeout(120_000);
 
@@ -32,11 +33,11 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
     await send(node, "POST", "/broker/topics/t/produce", "first");
     kafka = await KafkaClient.connect(await kafkaPort(node));
     const ask = (path, init) => node.ask(path, { signal: null, ...init });
-    const lines = { headers: { accept: "application/x-ndjson" } };
+    const lines = { headers: { ...headersOf(node.url), accept: "application/x-ndjson" } };
     const streams = {
       tail: await ask("/broker/tail/t/0?offset=0"),
       missing: await ask("/broker/tail/missing"),
-      lines: await ask("/broker/tail/t/0?offset=0", lines),
+      lines: await fetch(`${node.url}/broker/tail/t/0?offset=0`, lines),
       watch: await ask("/kv/flags?watch=1"),
     };
     const poll = (query) => outcomeOf(ask(`/broker/consume/t/g/0?${query}`));

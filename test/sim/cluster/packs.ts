@@ -53,7 +53,7 @@ export function evictEarly(store: SimBucket, { log, self }: Replica): void {
   const reclaim = log.reclaim.bind(log);
   const seen = new Set<string>();
   const ends = new Map<number, number>();
-  log.reclaim = (nowMs, { floorOf, version }, mayCompress) => {
+  log.reclaim = (nowMs, { floorOf, version }, allowed) => {
     for (const [key, bytes] of store.objects) {
       if (seen.has(key) || !key.startsWith(packFolder(self.clusterId))) continue;
       seen.add(key);
@@ -68,7 +68,7 @@ export function evictEarly(store: SimBucket, { log, self }: Replica): void {
         floorOf: (key) => Math.max(floorOf(key), ends.get(key) ?? 0),
         version: version + seen.size,
       },
-      mayCompress,
+      allowed,
     );
   };
 }

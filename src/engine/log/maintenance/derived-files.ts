@@ -85,7 +85,7 @@ export class DerivedFiles {
       entryBytes: this.#options.tuning.archiveEntryBytes,
       checksum: file.index instanceof IndexFile ? file.index.checksum : undefined,
       hasDelta: this.#needsDelta(file),
-      isPlaceholder: file.kind === "log" && isPlaceholder(sealedOf(file)),
+      isPlaceholder: file.kind === "log" && isPlaceholder(this.#options.files, sealedOf(file)),
     };
   }
 

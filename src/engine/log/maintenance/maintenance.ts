@@ -56,6 +56,9 @@ import { DiskSpace } from "./space.ts";
 import { Spare } from "./spare.ts";
 import { isSurvived } from "./task-runner.ts";
 
+/** Which changes of its files the feature level of a log allows. */
+export type Allowed = "nothing" | "compression" | "all";
+
 /** Settings of the log, and limits that differ from those of production. */
 export interface LogLimits extends Partial<LogTuning> {
   readonly segmentBytes: number;
@@ -264,17 +267,18 @@ export class Maintenance {
     floors: Floors,
     writtenBytes: number,
     readBytes: number,
-    mayRewrite: boolean,
+    allowed: Allowed,
   ): void {
     const { compressor, reclaimer } = this;
     const { isShort } = this.space;
     this.derived.step(nowMs);
+    if (allowed === "nothing") return;
     const rival = !isShort
       ? DiskBytes.NONE
       : compressor.runner.isBusy
         ? new DiskBytes(Infinity)
         : compressor.gain();
-    if (mayRewrite) reclaimer.step(nowMs, floors, rival);
+    if (allowed === "all") reclaimer.step(nowMs, floors, rival);
     compressor.step(nowMs, writtenBytes, readBytes, !isShort || !reclaimer.runner.isBusy);
   }
 

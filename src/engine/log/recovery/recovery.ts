@@ -369,7 +369,7 @@ class Recovery {
     // segment's index are rebuilt in the background.
     if (!hasDelta) live.isDerived = false;
     if (segment.isDerived && !hasDelta) {
-      if (isPlaceholder(segment))
+      if (isPlaceholder(files, segment))
         throw corrupt(
           `Cannot rebuild ${deltaName}: ${fileName(sequence, "log")} stands for the loss of an earlier repair`,
         );

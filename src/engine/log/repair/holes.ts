@@ -127,7 +127,7 @@ export class Holes {
 
   /** The offsets for which the releases up to 0.5.0 have written this segment without entries. */
   #placeheld({ segment, sequence }: LogFile): PartitionRange[] {
-    if (segment === undefined || !isPlaceholder(segment)) return [];
+    if (segment === undefined || !isPlaceholder(this.#files, segment)) return [];
     return [...(readIndex(this.#files, sequence, this.#clusterId)?.ranges() ?? [])];
   }
 

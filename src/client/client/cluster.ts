@@ -91,6 +91,8 @@ export interface OpenReply {
   readonly headers: Headers;
   /** Leaving the loop closes the connection. */
   readonly pieces: AsyncGenerator<Uint8Array, void>;
+  /** Sends the next requests to another node, because the body has ended with this error. */
+  readonly turnAway: (error: AyderError) => void;
 }
 
 const TIMEOUT_MS = 30_000;
@@ -206,6 +208,7 @@ export class Cluster {
     return this.#repeat(call, (reply, attempt) => ({
       headers: reply.headers,
       pieces: this.#piecesOf(reply, attempt, call),
+      turnAway: (error) => void this.#turnAway(attempt.node, error, 0),
     }));
   }
 

@@ -1,4 +1,4 @@
-// Reads a node's stream of Server-Sent Events, and opens it again at another node when it ends or its node is lost.
+// Reads a node's stream of Server-Sent Events, and opens it again at another node when its node is lost or not ready.
 
 import type { Call, CallOptions, Cluster, OpenReply } from "./cluster.ts";
 import { AyderError } from "./errors.ts";
@@ -39,7 +39,7 @@ export async function* followEvents(
     const headers = { accept: "*/*", ...(id !== undefined && { "last-event-id": id }) };
     let isOpen = false;
     try {
-      const { pieces } = await cluster.open({
+      const reply = await cluster.open({
         path,
         headers,
         signal,
@@ -47,7 +47,7 @@ export async function* followEvents(
         attemptsMax: wasOpen ? undefined : attemptsMax,
       });
       [wasOpen, isOpen] = [true, true];
-      yield* eventsOf(pieces);
+      yield* eventsOf(reply);
     } catch (error) {
       if (isOver()) return;
       if (!(wasOpen && error instanceof AyderError && error.isPassing)) throw error;
@@ -57,7 +57,7 @@ export async function* followEvents(
   }
 }
 
-async function* eventsOf(pieces: OpenReply["pieces"]): AsyncGenerator<StreamEvent[], void> {
+async function* eventsOf({ pieces, turnAway }: OpenReply): AsyncGenerator<StreamEvent[], void> {
   const decoder = new TextDecoder();
   let opening: StreamEvent[] = [{ name: "open" }];
   let rest = "";
@@ -69,6 +69,7 @@ async function* eventsOf(pieces: OpenReply["pieces"]): AsyncGenerator<StreamEven
     yield events;
     // After any other end, the next request continues or gets the error.
     const end = events.find(({ name }) => name === "end")?.data;
+    if (end?.includes("not_ready")) turnAway(new AyderError("not_ready", "The node is not ready"));
     if (end?.includes("records_damaged"))
       throw new AyderError("records_damaged", "The next record of the stream is damaged");
     if (end?.includes("records_missing"))

@@ -402,6 +402,23 @@ scenario("a tail leaves a node that goes silent in an event", async ({ name, pro
   expect(tail.items).toEqual(range(20));
 });
 
+for (const op of ["tail", "watch"] as const)
+  scenario(`a ${op} that ends with not_ready goes on at another node`, async (day) => {
+    const { name, proxy, client } = day;
+    const body = 'event: end\ndata: {"reason":"not_ready"}\n\n';
+    proxy.rule = (request) =>
+      isStream(request) && request.door === 0 ? { kind: "answer", status: 200, body } : undefined;
+    const doors = (): number[] => proxy.requests.filter(isStream).map(({ door }) => door);
+
+    const stream = client.start({ op, name, count: 1, from: "earliest" });
+    await waitUntil("the stream is opened again", () => doors().length > 1, 10_000);
+
+    expect(doors().slice(0, 2)).toEqual([0, 1]);
+    await direct.transact((txn) => txn.produce(name, 1).put(`${name}/key`, 1));
+    await stream.has(1);
+    expect(stream.items).toEqual([1]);
+  });
+
 scenario("a watch that is cut inside a transaction yields each change once", async (day) => {
   const { name, proxy, client } = day;
   proxy.failOnce({ kind: "cut", upTo: events(2) }, isStream);

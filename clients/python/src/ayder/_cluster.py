@@ -186,17 +186,17 @@ class Cluster:
             self.warn(warning)
         return reply
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
-        """Yields nothing but an empty piece when the reply begins, and then its pieces."""
+    async def stream(self, call: Call) -> AsyncGenerator[tuple[str, bytes], None]:
+        """Yields the node with an empty piece when the reply begins, and then with each piece."""
         node, response = await self._repeat(call, is_stream=True)
         assert response.stream is not None
         try:
-            yield b""
+            yield node, b""
             while piece := await self._watched(node, response.stream.read(), math.inf):
-                yield piece
+                yield node, piece
         except OSError as cause:
             error = _lost(node, cause, is_sent=False)
-            self._turn_away(node, error, 0)
+            self.turn_away(node, error, 0)
             raise error from cause
         finally:
             response.stream.close()
@@ -232,7 +232,7 @@ class Cluster:
             # It ends at the same moment for all calls, which so share one answer of the function.
             renewal = 1.5 * RENEWAL_SECONDS - monotonic() % RENEWAL_SECONDS if was_refused else 0
             was_refused = is_refused
-            pause = renewal if is_refused else self._turn_away(node, error, failures)
+            pause = renewal if is_refused else self.turn_away(node, error, failures)
             failures += not is_expired
             left = (end if call.may_be_stored else min(end, call.unsent_until)) - monotonic()
             # An attempt that the deadline cuts off has an unknown outcome, so none begins too late.
@@ -323,7 +323,7 @@ class Cluster:
             links.probes[node] = links.runtime.spawn(is_alive())
         return links.probes[node]
 
-    def _turn_away(self, node: str, error: AyderError, failures: int) -> float:
+    def turn_away(self, node: str, error: AyderError, failures: int) -> float:
         """Chooses the node for the next attempt, and returns the pause before it."""
         pause = min(0.25, 0.01 * 2.0 ** min(failures, 5)) * random.uniform(0.5, 1)
         if (asked := asked_pause(error)) is not None:

@@ -1,4 +1,4 @@
-"""Reads a node's stream of Server-Sent Events, and opens it again when its node is lost."""
+"""Reads a node's stream of Server-Sent Events, and goes on elsewhere if it is lost or not ready."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ async def follow(
         is_open, rest = False, b""
         try:
             async with aclosing(cluster.stream(Call("GET", path, headers=headers))) as pieces:
-                async for piece in pieces:
+                async for node, piece in pieces:
                     *blocks, rest = (rest + piece).split(b"\n\n")
                     events = [_event_of(block) for block in blocks]
                     yield events if is_open else [{"event": "open"}, *events]
                     was_open = is_open = True
-                    _check_end(events)
+                    _heed_end(cluster, node, events)
         except AyderError as error:
             if not (was_open and error.is_retriable):
                 raise
@@ -57,10 +57,13 @@ def _event_of(block: bytes) -> Event:
     return {name: value for name, _, value in fields}
 
 
-def _check_end(events: list[Event]) -> None:
+def _heed_end(cluster: Cluster, node: str, events: list[Event]) -> None:
     """After any other end, the next request continues or gets the error."""
+    end = next((one.get("data", "") for one in events if one.get("event") == "end"), "")
+    if "not_ready" in end:
+        cluster.turn_away(node, AyderError("not_ready", "The node is not ready"), 0)
     for code in ("records_damaged", "records_missing"):
-        if any(one.get("event") == "end" and code in one.get("data", "") for one in events):
+        if code in end:
             raise AyderError(code, "The next record of the stream cannot be read")
 
 

@@ -194,4 +194,17 @@ describe.if(hasTools("chromium"))("the overview, in Chromium", () => {
       await notice.waitFor({ state: "hidden" });
     });
   });
+
+  test("a node that has lost its cluster says so, with links to the others", async () => {
+    await open(FAILING, async (page) => {
+      await page.getByText("3 nodes, admin token").waitFor();
+      const others = cluster.running.filter((node) => node !== follower);
+      const notice = page.getByRole("alert").filter({ hasText: "This node has no leader, so" });
+      for (const node of others) node.pause();
+      await notice.waitFor();
+      expect(await notice.getByRole("link").count()).toBe(2);
+      for (const node of others) node.resume();
+      await notice.waitFor({ state: "hidden" });
+    });
+  });
 });

@@ -7,8 +7,16 @@ import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
 import { type Address, href, useAddress } from "./address.ts";
 import "./console.css";
 import { counted } from "./format.ts";
-import { useReply } from "./loading.ts";
-import { codeOf, type Fields, RIGHTS, setInCluster, setToken, wordsOf } from "./node.ts";
+import { useLoaded, useReply } from "./loading.ts";
+import {
+  codeOf,
+  type Fields,
+  hasNoLeader,
+  RIGHTS,
+  setInCluster,
+  setToken,
+  wordsOf,
+} from "./node.ts";
 import { Toast, valuesOf } from "./parts/action.tsx";
 import { Field } from "./parts/field.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
@@ -78,14 +86,20 @@ function TokenForm({ done }: { readonly done: () => void }): VNode {
   );
 }
 
-/** Says that the node is gone, with links to the others as it last knew them. */
-function Unreachable({ nodes }: { readonly nodes: readonly Fields[] }): VNode {
+/** Says why the node cannot serve, with links to the same view at the others, as it last knew them. A page may call only its own. */
+function Elsewhere({
+  why,
+  nodes,
+}: {
+  readonly why: string;
+  readonly nodes: readonly Fields[];
+}): VNode {
   const others = nodes
     .map(({ http_addr: url }) => url as string)
     .filter((url) => /^https?:\/\//.test(url) && url !== ROOT);
   return (
     <p class="notice" role="alert">
-      This node does not answer. {others.length > 0 && "Other nodes: "}
+      {why} {others.length > 0 && "Other nodes: "}
       {others.map((url) => (
         <a key={url} href={`${url}/${location.hash}`}>
           {url}{" "}
@@ -120,6 +134,11 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
   useEffect(() => void (wantsToken || main.current?.focus()), [address.segments.join("/")]);
   setInCluster(membership?.node_count !== 1);
   const code = codeOf(rights.error);
+  const lacksLeader = useLoaded("ready", hasNoLeader).data === true;
+  const why =
+    code === "unreachable"
+      ? "This node does not answer."
+      : lacksLeader && "This node has no leader, so what it shows may be out of date.";
   const View = VIEWS.find(([segment]) => segment === first)?.[3];
   return (
     <>
@@ -164,7 +183,7 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
         </div>
       </aside>
       <main ref={main} tabIndex={-1}>
-        {code === "unreachable" && <Unreachable nodes={membership?.nodes ?? []} />}
+        {why && <Elsewhere why={why} nodes={membership?.nodes ?? []} />}
         {wantsToken || code === "unauthorized" ? (
           <TokenForm done={enter} />
         ) : (

@@ -47,6 +47,13 @@ export async function setToken(text: string): Promise<void> {
 export const ask = async (call: Call): Promise<Fields> =>
   parseExactly(await ayder.cluster.text(call));
 
+/** Whether the node has lost its cluster. The library is not asked, because it would repeat a 503. */
+export async function hasNoLeader(signal: AbortSignal): Promise<boolean> {
+  const reply = await fetch(`${ROOT}/ready`, { signal, cache: "no-store" });
+  const { reason }: Fields = await reply.json();
+  return reason === "no_leader";
+}
+
 /** A call with a JSON body. */
 export const withJson = (path: string, body: unknown, method = "POST"): Call => ({
   method,

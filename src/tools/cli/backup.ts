@@ -21,6 +21,7 @@ import {
   verifyBackup,
 } from "../../engine/log/mod.ts";
 import { asBackupFailure, BackupShelf, bucketAt, isBucket, storedIn } from "./backup-shelf.ts";
+import { type Access, preferReady, staleText } from "./connection.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { heldIn, wireOf } from "./earlier-files.ts";
 import { usageOf } from "./help.ts";
@@ -32,9 +33,9 @@ import {
   routeUrl,
   unavailable,
 } from "./node-client.ts";
-import { addressOf, type Given } from "./parse.ts";
+import { type Given, nodesIn } from "./parse.ts";
 import type { Output } from "./terminal.ts";
-import { tokenOf } from "./token.ts";
+import { type Token, tokenOf } from "./token.ts";
 
 /** File mode of a backup: only the owner can read the file, because it contains the data of all clients. */
 const FILE_MODE = 0o600;
@@ -48,7 +49,7 @@ const TRIES_MAX = 3;
 export async function backup(given: Given<"backup">, output: Output): Promise<number> {
   const [from = "", file = ""] = given.words;
   const source = sourceOf(from);
-  const { since, index, consistency, "skip-damaged": skipsDamage, json } = given.values;
+  const { since, index, "skip-damaged": skipsDamage, json } = given.values;
   if (skipsDamage && since !== undefined)
     throw new FatalError(
       "invalid_arguments",
@@ -87,13 +88,18 @@ export async function backup(given: Given<"backup">, output: Output): Promise<nu
   // A complete download may still contain data that was damaged on the node's disk.
   const verifyWritten = (): VerifiedBackup =>
     verified(storedIn(partial, descriptor), undefined, output);
-  const fromNode = async (node: URL): Promise<VerifiedBackup> => {
-    const token = tokenOf(given.values);
+  const fromNode = async (
+    node: URL,
+    token: Token,
+    consistency: string,
+  ): Promise<VerifiedBackup> => {
     const question = { act: ACT, token, ca, ...(held !== undefined && { body: wireOf(held) }) };
-    const url = routeUrl(new URL(node), `/admin/backup?consistency=${consistency}`);
+    const url = routeUrl(node, `/admin/backup?consistency=${consistency}`);
     if (skipsDamage) url.searchParams.set("skip_damaged", "1");
     for (let tries = 1; ; tries++) {
       const reply = await openDownload(url, question);
+      attempt(`write ${partial}`, () => ftruncateSync(descriptor));
+      position = 0;
       try {
         await download(reply, url, output, write);
         return verifyWritten();
@@ -101,14 +107,29 @@ export async function backup(given: Given<"backup">, output: Output): Promise<nu
         const isRepaired = reply.headers.get("ayder-repairs-damage") === "true";
         if (!isRepaired || !mayBeDamage(error) || tries === TRIES_MAX) throw error;
       }
-      attempt(`write ${partial}`, () => ftruncateSync(descriptor));
-      position = 0;
     }
+  };
+  const fromCluster = async (urls: Access["urls"]): Promise<VerifiedBackup> => {
+    const choice = await preferReady({ urls, token: tokenOf(given.values), ca });
+    let { consistency } = given.values;
+    if (choice.isStale && (consistency === "local" || !given.named.has("consistency"))) {
+      consistency = "local";
+      output.complain(`${staleText(choice)}: the backup may lack the newest writes`);
+    }
+    const [first, ...others] = choice.urls;
+    let taking = fromNode(first, choice.token, consistency);
+    for (const next of others)
+      taking = taking.catch((error: unknown) => {
+        if (!(error instanceof NodeUnavailable && error.isPassing)) throw error;
+        output.complain(`${error.message}. Trying ${next.origin}`);
+        return fromNode(next, choice.token, consistency);
+      });
+    return taking;
   };
   try {
     if (typeof source === "string")
       for (const piece of readStopped(source, { held, skipsDamage, until })) write(piece);
-    const found = typeof source === "string" ? verifyWritten() : await fromNode(source);
+    const found = typeof source === "string" ? verifyWritten() : await fromCluster(source);
     const isReplaced = existsSync(file);
     attempt(`write ${file}`, () => {
       platform.sync(descriptor);
@@ -148,10 +169,10 @@ export async function verify(
 const mayBeDamage = (error: unknown): boolean =>
   error instanceof NodeUnavailable || (error instanceof FileError && error.kind === "damaged");
 
-/** Parses the source of a backup into the URL of a node or the path of a data directory. Throws when the argument is neither. */
-function sourceOf(from: string): URL | string {
-  const url = URL.parse(addressOf(from));
-  if (/^https?:$/.test(url?.protocol ?? "")) return url as URL;
+/** Parses the source of a backup into the URLs of nodes or the path of a data directory. Throws when the argument is neither. */
+function sourceOf(from: string): Access["urls"] | string {
+  const urls = nodesIn(from);
+  if (urls !== undefined) return urls;
   if (existsSync(from)) return resolve(from);
   throw new FatalError(
     "invalid_arguments",
@@ -217,7 +238,7 @@ async function* piecesOf(reply: Response, url: URL): AsyncGenerator<Uint8Array> 
   try {
     yield* reply.body ?? [];
   } catch (error) {
-    throw unavailable(url, ACT, error);
+    throw unavailable(url, ACT, error, true);
   }
 }
 

@@ -1,7 +1,7 @@
 // Connects a command to a cluster through the client library, and turns the library's errors into the command's messages.
 
 import { Ayder, AyderError, type Call } from "../../client/client/mod.ts";
-import { transportOf, unavailable } from "./node-client.ts";
+import { routeUrl, transportOf, unavailable } from "./node-client.ts";
 import type { Token } from "./token.ts";
 
 /** How a command reaches a cluster. */
@@ -17,6 +17,43 @@ export interface Access {
 const REDIRECTS_MAX = 3;
 /** A statement or a reset takes as long as the node allows. The library notices a node that goes silent meanwhile. */
 const DAY_MS = 86_400_000;
+/** A node that is silent for so long is passed over, as the library would do it. */
+const READY_MS_MAX = 2000;
+
+/** The nodes of a command, the best one first. */
+export interface Choice extends Access {
+  /** Whether no node is ready, and the first one is alive without a leader. It has only what it got before. */
+  readonly isStale: boolean;
+}
+
+/** Puts the first node that is ready in front, or else the first one that only lacks a leader. */
+export async function preferReady(access: Access): Promise<Choice> {
+  const { urls, ca } = access;
+  const chosen = new AbortController();
+  const signal = AbortSignal.any([chosen.signal, AbortSignal.timeout(READY_MS_MAX)]);
+  const ask = async (url: URL): Promise<{ ready?: unknown; reason?: unknown } | null> => {
+    const init = { ...transportOf(url, ca), redirect: "manual", signal } as const;
+    return (await fetch(routeUrl(url, "/ready"), init)).json() as Promise<object | null>;
+  };
+  // The command's own request reports why a node does not answer.
+  const asked = urls.map((url) => ({ url, reply: ask(url).catch(() => null) }));
+  let [ready, leaderless]: (URL | undefined)[] = [];
+  for (const { url, reply } of asked) {
+    const said = await reply;
+    if (said?.reason === "no_leader") leaderless ??= url;
+    if (said?.ready !== true) continue;
+    ready = url;
+    break;
+  }
+  chosen.abort();
+  const first = ready ?? leaderless ?? urls[0];
+  const others = urls.filter((url) => url !== first);
+  return { ...access, urls: [first, ...others], isStale: first === leaderless };
+}
+
+/** The start of the warning of a command whose choice `isStale`. */
+export const staleText = ({ urls: [{ origin }] }: Choice): string =>
+  `No node is ready, and ${origin} has no leader`;
 
 /** The connection of a command to a cluster. */
 export class Connection {

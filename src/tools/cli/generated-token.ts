@@ -27,8 +27,7 @@ export function withOwnToken<Name extends CommandName>(
     if (url !== null && hosts.includes(url.hostname)) url.hostname = own.hostname;
     return url?.origin === own.origin;
   };
-  const addresses =
-    "url" in values ? String(values["url"]).split(",") : [words[name === "restore" ? 1 : 0] ?? ""];
-  if (!addresses.every(isOwn)) return given;
+  const addresses = "url" in values ? values["url"] : words[name === "restore" ? 1 : 0];
+  if (!String(addresses).split(",").every(isOwn)) return given;
   return { ...given, values: { ...given.values, "token-file": path } };
 }

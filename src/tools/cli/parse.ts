@@ -146,7 +146,7 @@ const SOURCES: Readonly<Record<Source, string>> = {
 
 function sourceOf(word: string): Source {
   if (/^s3:\/\//i.test(word)) return "bucket";
-  return /^https?:$/.test(URL.parse(addressOf(word))?.protocol ?? "") ? "node" : "file";
+  return nodesIn(word) === undefined ? "file" : "node";
 }
 
 /** The choice that a word means in any letter case; otherwise the word itself. */
@@ -156,6 +156,14 @@ const chosen = (of: Pick<Option, "choices"> | undefined, word: string): string =
 /** Turns a node's address, as a user types it, into a URL: `localhost:1109` means plain HTTP. */
 export const addressOf = (text: string): string =>
   /^[^/]+:\d+$/.test(text) ? `http://${text}` : text;
+
+/** The nodes of a list of addresses with commas. Undefined unless all are HTTP or HTTPS addresses. */
+export function nodesIn(text: string): readonly [URL, ...URL[]] | undefined {
+  const parts = text.split(",").filter((part) => part.trim() !== "");
+  const [first, ...others] = parts.map((part) => URL.parse(addressOf(part.trim())));
+  const isNode = (url: URL | null | undefined): url is URL => /^https?:$/.test(url?.protocol ?? "");
+  return isNode(first) && others.every(isNode) ? [first, ...others] : undefined;
+}
 
 /**
  * Splits the arguments of a command that also accepts the settings of a node: `own` has the command's own options, and

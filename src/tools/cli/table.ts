@@ -175,8 +175,14 @@ export const COMMANDS = {
     summary:
       "Write a topic as Parquet files, or print the records of a data directory as JSON lines.",
     details:
-      "With the address of a node, a consumer group writes the records that it has not exported yet; run one export for each group (examples: ayder docs import). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing.",
-    arguments: [{ ...URL_ARGUMENT, isOptional: true }],
+      "With the address of a node, a consumer group writes the records that it has not exported yet; run one export for each group (examples: ayder docs import). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing; or no node has a leader, and the newest records may be missing.",
+    arguments: [
+      {
+        name: "url",
+        summary: "The address of a node, http://127.0.0.1:1109, or of several with commas.",
+        isOptional: true,
+      },
+    ],
     options: {
       data: { summary: "The data directory.", value: "DIR", completes: "directory" },
       topic: {
@@ -223,7 +229,8 @@ export const COMMANDS = {
     arguments: [
       {
         name: "from",
-        summary: "The address of the node, http://127.0.0.1:1109, or its data directory.",
+        summary:
+          "The address of a node, http://127.0.0.1:1109, or of several with commas. Or a data directory.",
         completes: "directory",
       },
       { name: "file", summary: "The backup file to write.", completes: "file" },
@@ -247,7 +254,7 @@ export const COMMANDS = {
       },
       consistency: {
         summary:
-          "With local, a node that has lost contact with its cluster can be backed up, too. The backup may then lack the newest writes.",
+          "With local, the backup may lack the newest writes. Without this option, it is local only if no node has a leader.",
         value: "WHICH",
         fallback: "linearizable",
         choices: ["linearizable", "local"],

@@ -484,7 +484,14 @@ test.if(canCut)(
     await store(cluster, TOPIC, names("after", 20));
 
     const stale = join(path, "stale.backup");
-    const refused = await run("backup", follower.url, stale, ...options);
+    const refused = await run(
+      "backup",
+      follower.url,
+      stale,
+      "--consistency",
+      "linearizable",
+      ...options,
+    );
     expect(refused.code, refused.text).toBe(1);
     expect(refused.text).toContain("no_quorum");
     expect(readdirSync(path)).toEqual(["follower.backup"]);

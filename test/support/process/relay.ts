@@ -15,7 +15,7 @@ export function startRelay(
       const body = method === "GET" ? null : await request.bytes();
       const headers = { authorization: request.headers.get("authorization") ?? "" };
       const path = pathname + search;
-      const answer = pathname === "/health" ? undefined : await before(path);
+      const answer = ["/health", "/ready"].includes(pathname) ? undefined : await before(path);
       return answer ?? fetch(url + path, { method, headers, body });
     },
   });

@@ -48,7 +48,8 @@ export const CONTEXT_OPTION = {
 /** The options of every client command. */
 export const CLIENT_OPTIONS = {
   url: {
-    summary: "The address of any node, or of several with commas.",
+    summary:
+      "The address of any node, or of several with commas. The first one that is ready is used.",
     value: "URL",
     fallback: "http://127.0.0.1:1109",
     variable: "AYDER_URL",

@@ -4,11 +4,11 @@ import { decodeLatin1 } from "../../../base/lib/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
 import { PAST_TIME_RULE, pastTimeIn } from "../../../base/lib/time-text.ts";
 import type { Call } from "../../../client/client/mod.ts";
-import { type Access, bodyOf, Connection } from "../connection.ts";
+import { type Access, bodyOf, Connection, preferReady, staleText } from "../connection.ts";
 import { shellWord } from "../escape.ts";
 import { usageOf } from "../help.ts";
 import { readAuthorities, routeUrl } from "../node-client.ts";
-import { addressOf } from "../parse.ts";
+import { nodesIn } from "../parse.ts";
 import type { CommandName } from "../table.ts";
 import { type Cell, escapingOutput, type Output, tableOf } from "../terminal.ts";
 import { type TokenValues, tokenOf } from "../token.ts";
@@ -23,6 +23,8 @@ export interface NodeRequest {
   /** The request body: bytes, or an object that is sent as JSON. `stdin` means that it is read from standard input. */
   readonly body?: object | "stdin";
   readonly accept?: string;
+  /** Whether a second execution does no harm. Default: only for `GET`. */
+  readonly isRepeatable?: true;
 }
 
 /** A client command of the CLI that is ready to run: its HTTP request, and the function that runs it. */
@@ -63,16 +65,12 @@ export async function runPlan(
   { values }: { readonly values: ClientValues },
   output: Output,
 ): Promise<number> {
-  const [first = "", ...others] = values.url.split(",").filter((part) => part.trim() !== "");
-  const urlOf = (part: string): URL => {
-    const url = URL.parse(addressOf(part.trim()));
-    if (url !== null && /^https?:$/.test(url.protocol)) return url;
+  const urls = nodesIn(values.url);
+  if (urls === undefined)
     throw new FatalError(
       "invalid_arguments",
       `--url ${values.url}: must be an address like http://127.0.0.1:1109`,
     );
-  };
-  const urls = [urlOf(first), ...others.map(urlOf)] as const;
   if (values.curl) {
     for (const path of [request.path, ...morePaths])
       output.print(curlOf(urls[0], values, { ...request, path }, output.isTerminal));
@@ -82,7 +80,12 @@ export async function runPlan(
       );
     return EXIT_CODES.ok;
   }
-  const access = { urls, token: tokenOf(values), ca: readAuthorities(values.ca) };
+  const access = await preferReady({
+    urls,
+    token: tokenOf(values),
+    ca: readAuthorities(values.ca),
+  });
+  if (access.isStale) output.complain(`${staleText(access)}: what it shows may be out of date`);
   const isJson = values.json || !output.isTerminal;
   await run({ output: escapingOutput(output), access, connection: new Connection(access), isJson });
   return EXIT_CODES.ok;
@@ -121,12 +124,13 @@ function curlOf(
 /** The call of the client library for a command's request. */
 export const callOf = (
   { connection }: Session,
-  { method, path, body, accept }: NodeRequest,
+  { method, path, body, accept, isRepeatable }: NodeRequest,
 ): Call => ({
   ...connection.promptly,
   method,
   path,
   body: bodyOf(body),
+  isRepeatable,
   headers: accept === undefined ? {} : { accept },
 });
 

@@ -206,6 +206,7 @@ async function commit(
     method: "POST",
     path: "/broker/commit",
     body,
+    isRepeatable: true,
   });
 }
 

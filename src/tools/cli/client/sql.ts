@@ -32,6 +32,7 @@ export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
     act: "run the statement",
     method: "POST",
     path: "/broker/sql",
+    isRepeatable: true,
     body:
       (since ?? decode) === undefined ? Buffer.from(statement) : { sql: statement, since, decode },
   } as const;

@@ -4,10 +4,11 @@
 import { DURATION_RULE, durationMs } from "../../../base/lib/duration.ts";
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
 import { needed } from "../client/plan.ts";
-import { Connection } from "../connection.ts";
+import { Connection, preferReady, staleText } from "../connection.ts";
 import { Decoding } from "../decoding.ts";
+import { usageOf } from "../help.ts";
 import { readAuthorities } from "../node-client.ts";
-import type { Given } from "../parse.ts";
+import { type Given, nodesIn } from "../parse.ts";
 import type { Output } from "../terminal.ts";
 import { tokenOf } from "../token.ts";
 import { type Destination, destinationOf } from "./destination.ts";
@@ -21,6 +22,8 @@ const nameOf = (position: number): string => `${String(position).padStart(16, "0
 const OWNER = ".topic-";
 /** The end of the owner's name in a decoded export. Versions that cannot decode take it for another topic, and so refuse the folder. */
 const DECODED = ".decoded";
+/** The end of the owner's name in an export without a leader. No group knows its files, so no export may continue them. */
+const LOCAL = ".local";
 /** A folder with an owner and without this file has `OLD_COLUMNS`. */
 const VERSION_2 = ".columns-2";
 /** The content of these marks. Most query engines pass over a name with a leading dot, but polars only over an empty file. */
@@ -42,17 +45,40 @@ export async function exportParquet(
   env: Readonly<Record<string, string | undefined>>,
   output: Output,
 ): Promise<number> {
+  const urls = nodesIn(url);
+  if (urls === undefined)
+    throw new FatalError(
+      "invalid_arguments",
+      `<url> ${url}: must be an http or https address\n${usageOf("export")}`,
+    );
   const everyMs = durationMs(values.every);
   if (everyMs === undefined)
     throw new FatalError("invalid_arguments", `--every ${values.every}: ${DURATION_RULE}`);
   const topic = needed("export", "--topic TOPIC", values.topic);
   const to = needed("export", "--to PLACE", values.to);
-  const access = { token: tokenOf(values), ca: readAuthorities(values.ca) };
-  const connection = new Connection({ urls: [new URL(url)], ...access });
+  const access = await preferReady({
+    urls,
+    token: tokenOf(values),
+    ca: readAuthorities(values.ca),
+  });
+  // Following needs commits, and decoding needs the newest schemas, so both wait for a leader.
+  const isLocal = access.isStale && !values.follow && !values.decode;
+  const connection = new Connection(isLocal ? { ...access, urls: [access.urls[0]] } : access);
+  if (isLocal)
+    output.complain(
+      `${staleText(access)}: the export may lack the newest records, and leaves the group ${values.group} as it is`,
+    );
   const decoding = values.decode
     ? new Decoding(connection, topic, { wantsJson: true, context: values.context })
     : undefined;
-  const job = new Export(connection, destinationOf(to, env), topic, values.group, decoding);
+  const job = new Export(
+    connection,
+    destinationOf(to, env),
+    topic,
+    values.group,
+    decoding,
+    isLocal,
+  );
   for (;;) {
     const startMs = performance.now();
     let undecoded: number | undefined;
@@ -64,10 +90,10 @@ export async function exportParquet(
     if (files > 0 || passedOver > 0 || !values.follow)
       output.print(
         values.json
-          ? JSON.stringify({ ok: true, records, files, passed_over: passedOver, undecoded })
+          ? JSON.stringify({ ok: !isLocal, records, files, passed_over: passedOver, undecoded })
           : `Exported ${records} new records of ${topic} in ${files} files to ${to}`,
       );
-    if (!values.follow) return EXIT_CODES.ok;
+    if (!values.follow) return isLocal ? EXIT_CODES.log_corrupt : EXIT_CODES.ok;
     await Bun.sleep(Math.max(0, startMs + everyMs - performance.now()));
   }
 }
@@ -78,6 +104,8 @@ class Export {
   readonly #topic: string;
   readonly #group: string;
   readonly #decoding: Decoding | undefined;
+  /** Whether it writes all that one node has into an empty destination, without the group. */
+  readonly #isLocal: boolean;
   /** The number of folders that this run has marked as decoded. */
   #marked = 0;
   /** By partition: the position after the last file of this run. */
@@ -95,17 +123,20 @@ class Export {
     topic: string,
     group: string,
     decoding: Decoding | undefined,
+    isLocal: boolean,
   ) {
     this.#connection = connection;
     this.#destination = destination;
     this.#topic = topic;
     this.#group = group;
     this.#decoding = decoding;
+    this.#isLocal = isLocal;
   }
 
   /** Exports at least the records that the topic has now. */
   async catchUp(output: Output, skipsDeleted: boolean): Promise<Progress> {
     const partitions = await this.#lookUp();
+    if (this.#isLocal) await this.#checkEmpty(partitions.length);
     if (this.#decoding === undefined) this.#columns ??= await this.#findColumns(partitions.length);
     else {
       // Without a readable registry, the destination stays as it is.
@@ -130,13 +161,26 @@ class Export {
         if (records > 0) done.files += 1;
       },
     });
-    await reader.readAll(partitions);
+    await (this.#isLocal ? reader.readLocal(partitions) : reader.readAll(partitions));
     return done;
   }
 
   /** The name of the mark that ties a folder to this topic and to this kind of export. */
   get #owner(): string {
-    return `${OWNER}${this.#topicId}${this.#decoding === undefined ? "" : DECODED}`;
+    const kind = this.#isLocal ? LOCAL : this.#decoding === undefined ? "" : DECODED;
+    return `${OWNER}${this.#topicId}${kind}`;
+  }
+
+  /** A node without a leader may be behind the files of an earlier run, and would replace one with a shorter one. */
+  async #checkEmpty(partitions: number): Promise<void> {
+    for (let partition = 0; partition < partitions; partition++) {
+      const names = await this.#destination.namesAfter(folderOf(partition), OWNER);
+      if (names.length > 0)
+        throw new FatalError(
+          "node_unavailable",
+          `${folderOf(partition)} has files, which cannot be continued without a leader. Wait for one, or use an empty destination`,
+        );
+    }
   }
 
   /** Marks the folders of empty partitions too, so that no export without decoding begins there. */
@@ -166,6 +210,11 @@ class Export {
   #checkKind(folder: string, names: readonly string[]): void {
     const owners = names.filter((name) => name.startsWith(OWNER));
     if (owners.length === 0 && !names.some((name) => NAME.test(name))) return;
+    if (!this.#isLocal && owners.some((name) => name.endsWith(LOCAL)))
+      throw new FatalError(
+        "invalid_arguments",
+        `${folder} was written without a leader, and cannot be continued. Use an empty destination`,
+      );
     const isDecoded = owners.some((name) => name.endsWith(DECODED));
     if (isDecoded !== (this.#decoding !== undefined))
       throw new FatalError(
@@ -192,7 +241,9 @@ class Export {
   /** Returns the partitions of the topic. Throws if its name now belongs to another topic. */
   async #lookUp(): Promise<readonly Partition[]> {
     const ask = this.#connection.asking(`export ${this.#topic}`);
-    const shown = await ask(`/broker/topics/${encodeURIComponent(this.#topic)}`);
+    // The ends that a node behind its leader shows would end the export early.
+    const query = `consistency=${this.#isLocal ? "local" : "linearizable"}`;
+    const shown = await ask(`/broker/topics/${encodeURIComponent(this.#topic)}?${query}`);
     this.#topicId ??= Number(shown["topic_id"]);
     if (shown["topic_id"] !== this.#topicId)
       throw new FatalError(
@@ -228,6 +279,7 @@ class Export {
   }
 
   async #commit(partition: number, nextOffset: number): Promise<void> {
+    if (this.#isLocal) return;
     // A commit names the topic, and would make the group skip the records of a new one.
     await this.#lookUp();
     await this.#connection.asking(`commit the group ${this.#group}`)("/broker/commit", {

@@ -88,6 +88,16 @@ export class TopicReader {
     }
   }
 
+  /** Stores drafts of all records that one node has, whatever the group has committed. It needs no leader, and no commit. */
+  async readLocal(partitions: readonly Partition[]): Promise<void> {
+    for (const known of partitions)
+      for (let position = known.start_offset, isBehind = true; isBehind; ) {
+        const draft = this.#draftOf(known, position);
+        isBehind = await this.#finish(draft, true, "&consistency=local");
+        position = draft.nextOffset;
+      }
+  }
+
   /** The group's positions by partition. They may be out of date, because a follower can answer. */
   async #listPositions(): Promise<ReadonlyMap<number, number>> {
     const { ask, topic, group } = this.#options;
@@ -188,10 +198,10 @@ export class TopicReader {
   }
 
   /** Reads on until the draft is full or its partition has no more records, and stores it. Returns whether another file is due. */
-  async #finish(draft: Draft, isTruncated: boolean): Promise<boolean> {
+  async #finish(draft: Draft, isTruncated: boolean, query = ""): Promise<boolean> {
     for (let hasMore = isTruncated; hasMore && !draft.file.isFull; ) {
       const place = `/${draft.known.partition}`;
-      const page = await this.#consume<PartitionPage>(place, `offset=${draft.nextOffset}`);
+      const page = await this.#consume<PartitionPage>(place, `offset=${draft.nextOffset}${query}`);
       await this.#add(draft, page);
       hasMore = page.truncated;
     }

@@ -28,7 +28,13 @@ import { canCut, startCluster } from "../../support/process/cluster.ts";
 import { makeTopic, names, store, valuesOf } from "../../support/process/cluster-client.ts";
 import { liveManifest } from "../../support/process/data-directory.ts";
 import { startGate } from "../../support/process/gate.ts";
-import { program, SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
+import {
+  program,
+  runCommand,
+  SMALL_SEGMENTS,
+  startNode,
+  waitUntil,
+} from "../../support/process/node.ts";
 import {
   call,
   commit,
@@ -297,7 +303,7 @@ test(
       const topic = await run("restore", partial, other.url, ...words);
       expect(topic.code).toBe(MISSING);
       expect(topic.json).toMatchObject({
-        ok: true,
+        ok: false,
         stored: stored.size - lost,
         missing: saved.json.missing,
       });
@@ -495,10 +501,19 @@ test.if(canCut)(
     expect(refused.code, refused.text).toBe(1);
     expect(refused.text).toContain("no_quorum");
     expect(readdirSync(path)).toEqual(["follower.backup"]);
-    const local = await run("backup", follower.url, stale, "--consistency", "local", ...options);
-    expect(local.code, local.text).toBe(0);
+    const local = await runCommand([
+      "backup",
+      follower.url,
+      stale,
+      "--consistency",
+      "local",
+      ...options,
+    ]);
+    expect(local.code, local.output).toBe(0);
     const leader = await cluster.leader();
-    expect(local.json.applied_index).toBeLessThan((await leader.stateHash())?.index ?? 0);
+    expect(JSON.parse(local.out).applied_index).toBeLessThan(
+      (await leader.stateHash())?.index ?? 0,
+    );
   },
   TEST_MS_MAX,
 );

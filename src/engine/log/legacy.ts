@@ -1,6 +1,6 @@
 // Reads what only early releases have written into a data directory or a backup.
 
-import { type Files, isUnreadable, type ReadableFiles } from "./disk.ts";
+import { type Files, isMissing, isUnreadable, type ReadableFiles } from "./disk.ts";
 import { corrupt } from "./format/damage.ts";
 import { fileName } from "./format/files.ts";
 import { type Manifest, type SealedSegment, unbrokenTo } from "./format/manifest.ts";
@@ -32,7 +32,8 @@ export function isPlaceholder(
   try {
     files.read(fileName(sequence, "log"), SEGMENT_DATA_START, frame);
   } catch (error) {
-    if (!isUnreadable(error)) throw error;
+    // Such a file had no entries either way, and its index says whether it stood for any.
+    if (!isUnreadable(error) && !isMissing(error)) throw error;
   }
   return frame.every((byte) => byte === 0);
 }

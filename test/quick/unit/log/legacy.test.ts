@@ -13,6 +13,7 @@ test("a segment with only an empty write is no placeholder, although the manifes
   const { files } = diskWith((await loadFixture("repaired-0.5.0")).folder("directory"));
   const segment = readManifest(files).segments.find(({ sequence }) => sequence === 6);
   expect(isPlaceholder(files, segment)).toBe(true);
+  expect(isPlaceholder(files, { ...segment, sequence: 99 })).toBe(true);
 
   const frame = new Uint8Array(56);
   files.read("000000000001.log", 4096, frame);

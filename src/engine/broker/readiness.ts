@@ -27,7 +27,9 @@ export function whyNotReady(replica: Replica): string {
   // This node has lost data, and only a leader can re-sync it. If a majority of the nodes has lost its data, no leader will ever be elected.
   if (raft.isFenced) return raft.leaderId === undefined ? "waits_for_majority" : "repairing";
   if (raft.leaderId === undefined) return "no_leader";
-  // A leader of 0.9.0 keeps a low level while any member is absent.
+  // A leader of 0.9.0 keeps a low level while any member is absent or older. Later ones raise it at once.
+  const isOldLeader = replica.settings.levelOf(raft.leaderId) === FEATURE_LEVEL_MIN;
   const isCaughtUp = raft.leaderId !== raft.nodeId && raft.terms.at(appliedIndex) === raft.term;
-  return isCaughtUp && state.featureLevel < FEATURE_LEVEL_MIN ? "level_too_low" : "replaying";
+  const isHeldLow = isOldLeader && isCaughtUp && state.featureLevel < FEATURE_LEVEL_MIN;
+  return isHeldLow ? "level_too_low" : "replaying";
 }

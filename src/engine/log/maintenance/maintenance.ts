@@ -56,6 +56,14 @@ import { DiskSpace } from "./space.ts";
 import { Spare } from "./spare.ts";
 import { isSurvived } from "./task-runner.ts";
 
+interface MaintenanceOptions {
+  readonly disk: Disk;
+  readonly recovered: RecoveredLog;
+  readonly limits: LogLimits;
+  readonly segments: SegmentSet;
+  readonly randomSalt: () => number;
+}
+
 /** Which changes of its files the feature level of a log allows. */
 export type Allowed = "nothing" | "compression" | "all";
 
@@ -115,23 +123,18 @@ export class Maintenance {
   #unfit: LiveSegment | undefined;
   #isTrimming = false;
 
-  constructor(options: {
-    readonly disk: Disk;
-    readonly recovered: RecoveredLog;
-    readonly limits: LogLimits;
-    readonly segments: SegmentSet;
-    readonly randomSalt: () => number;
-  }) {
-    const { disk, randomSalt, recovered, segments } = options;
+  constructor({ disk, limits, randomSalt, recovered, segments }: MaintenanceOptions) {
+    const { indexes, meta, report } = recovered;
+    const { clusterId } = meta;
     this.#files = disk.files;
-    this.#limits = options.limits;
-    this.#tuning = logTuningOf(options.limits);
+    this.#limits = limits;
+    this.#tuning = logTuningOf(limits);
     this.#segments = segments;
-    this.#clusterId = recovered.meta.clusterId;
+    this.#clusterId = clusterId;
     const [jobs, { files }] = [new DiskJobs(disk), disk];
     this.jobs = jobs;
     const baseBytes = (): number => this.manifest.current.base?.bytes ?? 0;
-    const space = new DiskSpace({ ...options.limits, jobs, files, segments, baseBytes });
+    const space = new DiskSpace({ ...limits, jobs, files, segments, baseBytes });
     this.space = space;
     for (const segment of recovered.sealed) this.#measure(segment);
     this.manifest = new ManifestOwner(recovered, jobs, this.space, (manifest) =>
@@ -139,8 +142,6 @@ export class Maintenance {
     );
     const { manifest } = this;
     this.savedState = new SavedState(recovered, jobs, this.space, manifest);
-    const clusterId = this.#clusterId;
-    const { indexes, meta, report } = recovered;
     this.indexes = indexes;
     indexes.bytesMax = () => this.#tuning.indexCacheBytes;
     const onFile = (file: LiveSegment, error?: FileError): void =>
@@ -152,7 +153,7 @@ export class Maintenance {
     this.holds = holds;
     const deps = {
       ...{ holds, segments, files, indexes, jobs, manifest, space, clusterId, meta },
-      segmentBytes: options.limits.segmentBytes,
+      segmentBytes: limits.segmentBytes,
       tuning: this.#tuning,
       onDamage: (segment: LiveSegment, message: string) => this.onDamage(segment, message),
       onReclaimed: (olds: readonly LiveSegment[]) => this.onReclaimed(olds),
@@ -162,13 +163,13 @@ export class Maintenance {
     this.spare = new Spare({ ...deps, randomSalt, isFreeing }, recovered.spare);
     const rewriter = new Rewriter(deps);
     this.rewriter = rewriter;
-    rewriter.compresses = options.limits.compresses === true;
+    rewriter.compresses = limits.compresses === true;
     this.format = new FormatOwner(meta, jobs, (next) => rewriter.stamped(next));
     // A new format may keep a copy of the Raft state, which only a write of that state makes.
     this.format.onRaised = () => this.savedState.nameManifest(() => undefined);
     this.keys = new KeyCompactor({ ...deps, rewriter, randomSalt });
     this.reclaimer = new Reclaimer({ ...deps, rewriter, keys: this.keys });
-    this.reclaimer.sorter.isOn = options.limits.sorts === true;
+    this.reclaimer.sorter.isOn = limits.sorts === true;
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...deps, rewriter, isSparse });
     this.#deadKeys = new DeadKeys(deps);

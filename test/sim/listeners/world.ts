@@ -39,6 +39,8 @@ const JUMPS_MS = [10_000, 130_000, 1_900_000, 1_900_000];
 /** Most waits and immediate callbacks of all nodes in `IDLE_MS` without requests. */
 const IDLE_WORK_MAX = 20;
 const IDLE_MS = 100;
+/** The limits of the steps of a hand-over, together. */
+const HAND_OVER_MS = 15_000;
 
 const deletion = (topic: string): HttpRequest => ({
   method: "DELETE",
@@ -420,6 +422,10 @@ export class ListenerWorld {
         this.jump(jumpMs);
       }
     }
+    // A hand-over counts only the time in which its node runs, so no jump ends it.
+    const handedMs = trace.now + HAND_OVER_MS;
+    const isHandOver = ({ name }) => name.includes("/ha/transfer");
+    this.until(() => trace.now >= handedMs || ![...clients.open].some(isHandOver));
     const [unanswered] = clients.open;
     if (unanswered !== undefined) throw new Error(`${unanswered.name} gets no answer`);
     this.#judgeRest();

@@ -239,14 +239,14 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
   ["a tail", ["turn", "disk"], tail("offset=0"), "not_ready", "topic_deleted", OLD],
   ["a tail since a time", ["turn"], tail("since_ms=1"), "not_ready", NEW, OLD],
   ["a lease", ["disk"], lease(), "", "", OLD],
-  ["a waiting lease", ["poll"], leaseAgain, "", "not_found", ""],
+  ["a waiting lease", ["poll"], leaseAgain, "", "not_found", "not_ready"],
   [
     "a commit",
     ["log"],
     http("/broker/commit", ({ ok }) => ok, { topic: "t", group: "g", partition: 0, offset: 1 }),
     true,
     true,
-    "redirect_to_leader",
+    "timeout",
   ],
   ["Fetch", ["turn", "disk"], kafkaFetch(0), ...KAFKA_REFUSED, OLD],
   ["a Fetch that counts bytes", ["turn", "disk"], kafkaFetch(0, 500), ...KAFKA_REFUSED, OLD],
@@ -264,7 +264,7 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
     kafka(DELETE_RECORDS, inTopic({ offset: 1 }), ({ startOffset }) => startOffset),
     1,
     1,
-    "notLeader",
+    "requestTimedOut",
   ],
 ];
 

@@ -6,6 +6,7 @@ import type { HeldBytes } from "../log/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import { healthOf } from "./member-health.ts";
+import { whyStale } from "./readiness.ts";
 
 /** The lag of one consumer group in one partition. */
 interface GroupLag {
@@ -259,6 +260,7 @@ export class NodeProbe {
       leaderId,
       leaderUrl: leaderId === "" ? "" : replica.gate.urlOf(leaderId),
       isReady: replica.isReady,
+      isStale: whyStale(replica) !== "",
       commitIndex: raft.commitIndex,
       appliedIndex: replica.appliedIndex,
       lastIndex: raft.lastIndex,

@@ -13,6 +13,7 @@ export class LeaderChange {
   readonly #electionMs: number;
   /** When this node last had a working leader, by the running clock. A node that has just started expects none. */
   #settledMs = -Infinity;
+  readonly #startedMs: number;
   #onEnd: (() => void) | undefined;
 
   constructor(consensus: Consensus, gate: Gate, health: Health, electionMs: number) {
@@ -20,6 +21,7 @@ export class LeaderChange {
     this.#gate = gate;
     this.#health = health;
     this.#electionMs = electionMs;
+    this.#startedMs = consensus.running.nowMs;
   }
 
   /** Whether this node accepts writes, or hears from a leader. */
@@ -27,6 +29,13 @@ export class LeaderChange {
     const { raft } = this.#consensus;
     if (raft.role === "leader") return this.#gate.isEstablished && raft.transferee === undefined;
     return !isLeaderGone(raft) && raft.electionElapsedTicks < raft.options.quickTicks;
+  }
+
+  /** Whether this node leads, or can get new entries. A leader sends them only while its follower's replies reach it. */
+  get #isInTouch(): boolean {
+    const { raft, transport } = this.#consensus;
+    if (raft.role === "leader") return true;
+    return this.#isSettled && transport.link(raft.leaderId ?? "").isConnected;
   }
 
   /** Whether this node hears enough voters for a majority. If not, it can learn nothing that they have not said already. */
@@ -41,10 +50,16 @@ export class LeaderChange {
    * only for a short break to end.
    */
   get isLost(): boolean {
-    const { raft, running, tuning } = this.#consensus;
-    if (raft.role === "leader" || this.#isSettled) return false;
+    const { running, tuning } = this.#consensus;
+    if (this.#isInTouch) return false;
     const patienceMs = this.#electionMs + (this.hearsMajority ? tuning.changeMs : 0);
     return running.nowMs - this.#settledMs >= patienceMs;
+  }
+
+  /** Whether a read should stop waiting for a leader. A node that has just started first waits for an election. */
+  get isHopeless(): boolean {
+    const { running, tuning } = this.#consensus;
+    return this.isLost && running.nowMs - this.#startedMs >= this.#electionMs + tuning.changeMs;
   }
 
   /** Whether the leader is changing, for no longer than an election takes on slow disks. */
@@ -65,8 +80,7 @@ export class LeaderChange {
   }
 
   tick(): void {
-    const { raft, running } = this.#consensus;
-    if (raft.role === "leader" || this.#isSettled) this.#settledMs = running.nowMs;
+    if (this.#isInTouch) this.#settledMs = this.#consensus.running.nowMs;
   }
 
   turnEnds(): void {

@@ -1,5 +1,5 @@
 // Linearizable reads: asks Raft which index a read must wait for, and waits until that entry is applied. Asks again when an
-// answer is lost or there is no leader yet, until the read times out.
+// answer is lost or there is no leader yet, until the read times out or the node has lost the cluster.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
@@ -16,6 +16,7 @@ interface PendingRead {
 }
 
 const NO_QUORUM = refuse("no_quorum", "No leader has confirmed the read in time");
+const LOST = refuse("no_quorum", "No leader can confirm the read: this node has lost the cluster");
 
 /** Linearizable reads that wait until the leader has confirmed them and their log index is applied. */
 export class Reads {
@@ -100,8 +101,9 @@ export class Reads {
   }
 
   /** Fails the linearizable reads that have timed out, and repeats the ReadIndex request of those without an answer. */
-  tick(): void {
+  tick(hasLostCluster: boolean): void {
     if (this.#pending.size === 0) return;
+    if (hasLostCluster) this.close(LOST);
     const now = this.#consensus.clock.monotonicMs();
     for (const [context, read] of this.#pending) {
       if (now >= read.deadlineMs) {

@@ -477,7 +477,7 @@ export class Replica {
     if (this.log.jobs.isEnding && this.#times.takesFreeSpaceCheck(now)) this.log.retryRefused();
     // An idle log has no writes to delay, so run all slices in this turn.
     if (this.isResting) this.slices.runAll();
-    this.reads.tick();
+    this.reads.tick(this.leaderChange.isHopeless);
     this.turn();
     this.turns.end();
   }

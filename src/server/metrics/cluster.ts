@@ -45,7 +45,7 @@ const nodeMetrics = (read: () => ClusterNumbers): readonly Metric[] => [
   gauge(
     "ramforge_ha_state",
     "1 while this node is ready: it knows a leader's commit index and answers reads. Otherwise 0.",
-    () => flag(read().isReady),
+    () => flag(read().isReady && !read().isStale),
   ),
   gauge("ramforge_ha_term", "Current term.", () => read().term),
   gauge(
@@ -68,7 +68,9 @@ const nodeMetrics = (read: () => ClusterNumbers): readonly Metric[] => [
     const labels = { node_id: nodeId, role, leader_id: leaderId, leader_url: leaderUrl };
     return [{ value: 1, labels }];
   }),
-  gauge("ayder_ha_ready", "1 while this node answers reads.", () => flag(read().isReady)),
+  gauge("ayder_ha_ready", "1 while this node answers reads.", () =>
+    flag(read().isReady && !read().isStale),
+  ),
   gauge("ayder_ha_has_leader", "1 while this node knows a leader.", () =>
     flag(read().leaderId !== ""),
   ),

@@ -3,9 +3,10 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { METADATA } from "../../../src/server/kafka/metadata.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort } from "../../support/kafka.ts";
-import { startCluster } from "../../support/process/cluster.ts";
+import { makeCluster, startCluster } from "../../support/process/cluster.ts";
 import { send } from "../../support/process/cluster-client.ts";
 import { headersOf } from "../../support/process/node-client.ts";
+import { PeerLinks } from "../../support/process/peer-links.ts";
 
 setDefaultTimeout(120_000);
 
@@ -88,6 +89,20 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
     expect((await node.ask(`${path}&consistency=local`, { ...init })).status).toBe(200);
   });
 
+  test("refuses a linearizable read at once, whatever its time limit", async () => {
+    for (const [path, init] of [
+      ["/broker/sql?timeout_ms=120000", post({ sql: "select 1" })],
+      ["/broker/topics/t/messages?limit=1", {}],
+    ]) {
+      const reply = await node.ask(`${path}&consistency=linearizable`, init);
+      expect(await reply.json()).toMatchObject({
+        error: "no_quorum",
+        message: expect.stringContaining("lost the cluster"),
+      });
+    }
+    expect(await (await node.ask("/metrics_ha")).text()).toContain("\nayder_ha_ready 0\n");
+  });
+
   test("still serves records, backups and the operator", async () => {
     expect(await outcomeOf(node.ask("/broker/consume/t/g/0?offset=0"))).toEqual([200, 1]);
     expect(await (await node.ask("/ready")).json()).toMatchObject({ reason: "no_leader" });
@@ -118,4 +133,17 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
     expect(await brokersAt(KafkaClient.connect(port))).toBeGreaterThan(1);
     expect(await outcomeOf(node.ask("/broker/consume/t/g/0?offset=9"))).toEqual([200, 0]);
   });
+});
+
+test("a follower that hears its leader but cannot reach it sends its clients away", async () => {
+  await using cluster = await makeCluster({ isTls: false });
+  using links = await PeerLinks.start(cluster);
+  await cluster.ready();
+  const [leader, node] = [await cluster.leader(), await cluster.follower()];
+  const tail = await node.ask("/broker/tail/t", { signal: null });
+
+  links.cutOneWay(node, leader, "silence");
+
+  expect(await tail.text()).toContain("not_ready");
+  expect([await node.isReady(), await leader.isReady()]).toEqual([false, true]);
 });

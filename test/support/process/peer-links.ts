@@ -7,7 +7,7 @@ import type { Cluster, ClusterNode } from "./cluster.ts";
 /** `refusing` closes a link's connections, also new ones. `silence` keeps them open, and passes nothing. */
 export type Cut = "refusing" | "silence";
 
-const linkOf = (one: string, other: string): string => [one, other].sort().join();
+const linkOf = (dialler: string, dialled: string): string => `${dialler},${dialled}`;
 const hiddenHost = ({ raftHost }: ClusterNode): string =>
   raftHost.replace(/\d+$/, (last) => `${Number(last) + 100}`);
 
@@ -28,7 +28,7 @@ export class PeerLinks implements Disposable {
           .on("error", () => undefined)
           .once("data", (hello: Buffer) => {
             // The handshake names the node that dials.
-            const link = linkOf(node.id, peers.find((id) => hello.includes(id)) ?? "");
+            const link = linkOf(peers.find((id) => hello.includes(id)) ?? "", node.id);
             near.pause().unshift(hello);
             links.#relay(link, near, connect(node.raftPort, hiddenHost(node)));
           }),
@@ -47,7 +47,15 @@ export class PeerLinks implements Disposable {
 
   /** Cuts the links between a node and some others, in both directions. */
   cut(node: ClusterNode, others: readonly ClusterNode[], how: Cut): void {
-    for (const { id } of others) this.#cuts.set(linkOf(node.id, id), how);
+    for (const other of others) {
+      this.cutOneWay(node, other, how);
+      this.cutOneWay(other, node, how);
+    }
+  }
+
+  /** Cuts only the connection on which one node sends to another. */
+  cutOneWay(from: ClusterNode, to: ClusterNode, how: Cut): void {
+    this.#cuts.set(linkOf(from.id, to.id), how);
     for (const apply of this.#connections) apply();
   }
 

@@ -20,6 +20,7 @@ import {
   browse,
   findReadable,
   noTopic,
+  outsideStep,
   type PinnedTopic,
   type Position,
   partitionsOf,
@@ -92,6 +93,12 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const checked = checkQuery(MessagesQuery, call.request.url);
   if (!checked.ok) return checked;
   const query = checked.value;
+  if (query.consistency === "linearizable") {
+    const confirmed = await outsideStep(() =>
+      services.broker.readBarrier(services.config.writeTimeoutMs),
+    );
+    if (!confirmed.ok) return confirmed;
+  }
   const topic = topicOf(services, call, query.partition);
   if (!topic.ok) return topic;
   const from = await startOf(topic.value, query);
@@ -271,10 +278,11 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
   } = page.value;
   return message === undefined
     ? fail(
-        refuse(
-          "not_found",
-          `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,
-        ),
+        services.broker.staleGate() ??
+          refuse(
+            "not_found",
+            `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,
+          ),
       )
     : largeJsonReply(services, call.grant.scope, {
         ok: true,

@@ -3,7 +3,16 @@
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { CONTEXT_MEANING, DecodedRecord } from "./decode.ts";
-import { atMost, bytes, integer, offsetInPath, parsed, searchWords, word } from "./parameters.ts";
+import {
+  atMost,
+  bytes,
+  integer,
+  localByDefault,
+  offsetInPath,
+  parsed,
+  searchWords,
+  word,
+} from "./parameters.ts";
 import { count, RecordReply, yes } from "./replies.ts";
 import { PartitionPath } from "./requests.ts";
 import { pastTimeInQuery } from "./times.ts";
@@ -72,10 +81,7 @@ export const MessagesQuery = v.object({
   encoding,
   decode,
   context,
-  consistency: word(
-    ["local"],
-    "`local`: also a node that has lost its cluster answers with an empty page.",
-  ),
+  consistency: localByDefault,
 });
 
 /** Path parameters of one message. */

@@ -21,7 +21,7 @@ import {
   verifyBackup,
 } from "../../engine/log/mod.ts";
 import { asBackupFailure, BackupShelf, bucketAt, isBucket, storedIn } from "./backup-shelf.ts";
-import { type Access, preferReady, staleText } from "./connection.ts";
+import { type Access, awaitReady, preferReady, staleText } from "./connection.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { heldIn, wireOf } from "./earlier-files.ts";
 import { usageOf } from "./help.ts";
@@ -36,6 +36,12 @@ import {
 import { type Given, nodesIn } from "./parse.ts";
 import type { Output } from "./terminal.ts";
 import { type Token, tokenOf } from "./token.ts";
+
+/** What a new backup lacks, besides the records that it names as missing. */
+interface Shortfall {
+  readonly leftOut?: LeftOut | undefined;
+  readonly isStale?: boolean;
+}
 
 /** File mode of a backup: only the owner can read the file, because it contains the data of all clients. */
 const FILE_MODE = 0o600;
@@ -81,6 +87,8 @@ export async function backup(given: Given<"backup">, output: Output): Promise<nu
     return openSync(partial, "wx+", FILE_MODE);
   });
   let position = 0;
+  /** Set if the backup is local without being asked to. */
+  let isStale = false;
   const write = (bytes: Uint8Array): void => {
     attempt(`write ${partial}`, () => writeFully(descriptor, bytes, 0, bytes.length, position));
     position += bytes.length;
@@ -110,12 +118,18 @@ export async function backup(given: Given<"backup">, output: Output): Promise<nu
     }
   };
   const fromCluster = async (urls: Access["urls"]): Promise<VerifiedBackup> => {
-    const choice = await preferReady({ urls, token: tokenOf(given.values), ca });
-    let { consistency } = given.values;
-    if (choice.isStale && (consistency === "local" || !given.named.has("consistency"))) {
-      consistency = "local";
+    const mayFallBack = !given.named.has("consistency");
+    const choose = mayFallBack ? awaitReady : preferReady;
+    const choice = await choose({ urls, token: tokenOf(given.values), ca });
+    isStale = mayFallBack && choice.isStale;
+    if (isStale && existsSync(file))
+      throw new FatalError(
+        "node_unavailable",
+        `${staleText(choice)}, so its backup could be older than ${file}. Use another name, or --consistency local`,
+      );
+    const consistency = isStale ? "local" : given.values.consistency;
+    if (choice.isStale && consistency === "local")
       output.complain(`${staleText(choice)}: the backup may lack the newest writes`);
-    }
     const [first, ...others] = choice.urls;
     let taking = fromNode(first, choice.token, consistency);
     for (const next of others)
@@ -136,7 +150,7 @@ export async function backup(given: Given<"backup">, output: Output): Promise<nu
       renameSync(partial, file);
     });
     if (isReplaced && !json && output.isTerminal) output.print(`Replaced the earlier file ${file}`);
-    return report(found, json, output, leftOut);
+    return report(found, json, output, { leftOut, isStale });
   } catch (error) {
     rmSync(partial, { force: true });
     throw asBackupFailure(error);
@@ -245,9 +259,14 @@ async function* piecesOf(reply: Response, url: URL): AsyncGenerator<Uint8Array> 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 
 /** Prints a summary of a backup and its missing records. Returns the exit status. */
-function report(found: VerifiedBackup, asJson: boolean, output: Output, leftOut?: LeftOut): number {
+function report(
+  found: VerifiedBackup,
+  asJson: boolean,
+  output: Output,
+  { leftOut, isStale = false }: Shortfall = {},
+): number {
   const { missing, packed } = found;
-  output.print(summaryOf(found, asJson, leftOut));
+  output.print(summaryOf(found, asJson, { leftOut, isStale }));
   if (leftOut !== undefined && !asJson) output.print(leftOutLine(leftOut));
   if (leftOut?.mayHaveRemoved === true)
     output.complain(
@@ -255,7 +274,7 @@ function report(found: VerifiedBackup, asJson: boolean, output: Output, leftOut?
     );
   if (!asJson)
     for (const line of [...missingLines(missing), ...packedLines(packed)]) output.complain(line);
-  return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
+  return missing.length === 0 && !isStale ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
 const leftOutDetails = (leftOut: LeftOut) => ({
@@ -277,7 +296,7 @@ function leftOutLine(leftOut: LeftOut): string {
 function summaryOf(
   { head, missing, packed }: VerifiedBackup,
   asJson: boolean,
-  leftOut: LeftOut | undefined,
+  { leftOut, isStale }: Shortfall,
 ): string {
   const { applied, createdMs, nodeId, stateHash } = head;
   const takenAt = new Date(createdMs).toISOString();
@@ -285,7 +304,7 @@ function summaryOf(
   const earlierBytes = bytesOf(partsOf(head)) - bytes;
   if (asJson)
     return JSON.stringify({
-      ok: true,
+      ok: !isStale,
       taken_at: takenAt,
       applied_index: applied.index,
       backup_bytes: bytes,

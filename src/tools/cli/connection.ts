@@ -20,6 +20,10 @@ const DAY_MS = 86_400_000;
 /** A node that is silent for so long is passed over, as the library would do it. */
 const READY_MS_MAX = 2000;
 
+/** Nodes that have just started have no leader either, so a command that would save a stale copy first waits for an election. */
+const ELECTION_MS_MAX = 8000;
+const ASK_AGAIN_MS = 250;
+
 /** The nodes of a command, the best one first. */
 export interface Choice extends Access {
   /** Whether no node is ready, and the first one is alive without a leader. It has only what it got before. */
@@ -51,9 +55,17 @@ export async function preferReady(access: Access): Promise<Choice> {
   return { ...access, urls: [first, ...others], isStale: first === leaderless };
 }
 
+/** Like `preferReady`, but takes a node without a leader only after the time of an election. */
+export async function awaitReady(access: Access): Promise<Choice> {
+  for (const endMs = performance.now() + ELECTION_MS_MAX; ; await Bun.sleep(ASK_AGAIN_MS)) {
+    const choice = await preferReady(access);
+    if (!choice.isStale || performance.now() >= endMs) return choice;
+  }
+}
+
 /** The start of the warning of a command whose choice `isStale`. */
 export const staleText = ({ urls: [{ origin }] }: Choice): string =>
-  `No node is ready, and ${origin} has no leader`;
+  `No given node is ready, and ${origin} has no leader`;
 
 /** The connection of a command to a cluster. */
 export class Connection {

@@ -254,7 +254,7 @@ export const COMMANDS = {
       },
       consistency: {
         summary:
-          "With local, the backup may lack the newest writes. Without this option, it is local only if no node has a leader.",
+          "With local, the backup may lack the newest writes. Without this option, it is local only if no given node has a leader: it then replaces no file, and exits with 3.",
         value: "WHICH",
         fallback: "linearizable",
         choices: ["linearizable", "local"],

@@ -27,8 +27,8 @@ test("commands prefer a ready node, and say when only a stale one is left", asyn
   const path = testDirectory();
   const list = [victim, ...others].map(({ url }) => url).join();
   const ask = (...words: string[]) => runCommand([...words, "--url", list]);
-  const backUp = (...more: string[]) =>
-    runCommand(["backup", list, join(path, "backup"), "--json", ...more]);
+  const backUp = (name: string, ...more: string[]) =>
+    runCommand(["backup", list, join(path, name), "--json", ...more]);
   const exportTo = (folder: string) =>
     runCommand(["export", list, "--topic", "orders", "--to", join(path, folder), "--json"]);
   const fine = (part: string) => ({ code: 0, out: expect.stringContaining(part), err: "" });
@@ -37,18 +37,23 @@ test("commands prefer a ready node, and say when only a stale one is left", asyn
   expect(await ask("sql", "select count(*) as n from orders")).toMatchObject(fine('{"n":2}'));
   expect(await ask("status")).toMatchObject(fine('"role":"leader"'));
   expect(await exportTo("whole")).toMatchObject(fine('"ok":true,"records":2'));
-  expect(await backUp()).toMatchObject(fine(`"node_id":"${others[0]?.id}"`));
+  expect(await backUp("first")).toMatchObject(fine(`"node_id":"${others[0]?.id}"`));
 
   for (const node of others) await node.kill();
   const stale = (code: number, part: string) => ({
     code,
     out: expect.stringContaining(part),
-    err: expect.stringContaining(`No node is ready, and ${victim.url} has no leader`),
+    err: expect.stringContaining(`No given node is ready, and ${victim.url} has no leader`),
   });
   expect(await ask("status")).toMatchObject(stale(0, victim.id));
   expect(await ask("consume", "orders", "--raw")).toMatchObject(stale(0, "1\n"));
-  expect(await backUp()).toMatchObject(stale(0, `"node_id":"${victim.id}"`));
-  const strict = await backUp("--consistency", "linearizable");
+  const count = ["sql", "select count(*) as n from orders", "--consistency", "local"];
+  expect(await ask(...count)).toMatchObject(stale(0, '{"n":1}'));
+  expect(await backUp("first")).toMatchObject(stale(1, ""));
+  expect(await backUp("last")).toMatchObject(stale(3, '"ok":false'));
+  const local = await backUp("last", "--consistency", "local");
+  expect(local).toMatchObject(stale(0, `"node_id":"${victim.id}"`));
+  const strict = await backUp("last", "--consistency", "linearizable");
   expect(strict).toMatchObject({ code: 1, err: expect.stringContaining("no_quorum") });
   expect(await exportTo("rest")).toMatchObject(stale(3, '"ok":false,"records":1'));
   expect(readdirSync(join(path, "rest/partition=0"))).toContain("0000000000000000.parquet");
@@ -57,7 +62,8 @@ test("commands prefer a ready node, and say when only a stale one is left", asyn
 
   links.heal();
   for (const node of others) links.startNode(node);
-  await cluster.ready();
+  // The nodes have no leader yet, which is no reason for a local export.
+  expect(await exportTo("whole")).toMatchObject(fine('"ok":true'));
   const mixed = await exportTo("rest");
   expect(mixed).toMatchObject({ code: 64, err: expect.stringContaining("without a leader") });
 });

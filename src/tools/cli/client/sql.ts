@@ -25,13 +25,13 @@ const ROW_START = '{"row":';
 
 /** Builds the request of `ayder sql`, and the function that runs the command. */
 export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
-  const { since } = values;
+  const { since, consistency } = values;
   const decode = values.decode ? { type: "registry", context: values.context } : undefined;
   checkSince(since);
   const request = {
     act: "run the statement",
     method: "POST",
-    path: "/broker/sql",
+    path: consistency === undefined ? "/broker/sql" : `/broker/sql?consistency=${consistency}`,
     isRepeatable: true,
     body:
       (since ?? decode) === undefined ? Buffer.from(statement) : { sql: statement, since, decode },

@@ -430,6 +430,12 @@ export const CLIENT_COMMANDS = {
       },
       decode: DECODE_OPTION,
       context: CONTEXT_OPTION,
+      consistency: {
+        summary:
+          "With local, also a node that has lost its cluster answers. With linearizable, the answer has every acknowledged write.",
+        value: "WHICH",
+        choices: ["linearizable", "local"],
+      },
       ...CLIENT_OPTIONS,
     },
     examples: [

@@ -4,7 +4,7 @@
 import { DURATION_RULE, durationMs } from "../../../base/lib/duration.ts";
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
 import { needed } from "../client/plan.ts";
-import { Connection, preferReady, staleText } from "../connection.ts";
+import { awaitReady, Connection, staleText } from "../connection.ts";
 import { Decoding } from "../decoding.ts";
 import { usageOf } from "../help.ts";
 import { readAuthorities } from "../node-client.ts";
@@ -56,7 +56,7 @@ export async function exportParquet(
     throw new FatalError("invalid_arguments", `--every ${values.every}: ${DURATION_RULE}`);
   const topic = needed("export", "--topic TOPIC", values.topic);
   const to = needed("export", "--to PLACE", values.to);
-  const access = await preferReady({
+  const access = await awaitReady({
     urls,
     token: tokenOf(values),
     ca: readAuthorities(values.ca),

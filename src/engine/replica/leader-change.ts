@@ -56,10 +56,11 @@ export class LeaderChange {
     return running.nowMs - this.#settledMs >= patienceMs;
   }
 
-  /** Whether a read should stop waiting for a leader. A node that has just started first waits for an election. */
+  /** Whether a read should stop waiting for a leader. It always outlasts a short stall, or the first election after a start. */
   get isHopeless(): boolean {
     const { running, tuning } = this.#consensus;
-    return this.isLost && running.nowMs - this.#startedMs >= this.#electionMs + tuning.changeMs;
+    const lostMs = running.nowMs - Math.max(this.#settledMs, this.#startedMs);
+    return !this.#isInTouch && lostMs >= this.#electionMs + tuning.changeMs;
   }
 
   /** Whether the leader is changing, for no longer than an election takes on slow disks. */

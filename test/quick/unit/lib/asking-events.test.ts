@@ -9,7 +9,9 @@ const page = await Bun.file("docs/operating/recovery.md").text();
 
 test("the page contains every event that needs an operator, every exit reason of a node, and every reason of /ready", async () => {
   const whyNot = await Bun.file("src/engine/broker/readiness.ts").text();
-  const readyReasons = [...whyNot.matchAll(/"([a-z_]+)"/g)].map(([, reason = ""]) => reason);
+  const readyReasons = [...whyNot.matchAll(/(?<!role === )"([a-z_]+)"/g)].map(
+    ([, reason = ""]) => reason,
+  );
   expect(readyReasons.length).toBeGreaterThan(5);
   // Only the command-line tools and earlier releases use these exit reasons.
   const ofCommands = new Set([

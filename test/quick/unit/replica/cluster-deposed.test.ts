@@ -61,7 +61,9 @@ test("a deposed leader confirms the writes that the next one commits, and claims
   next(cluster, old);
   cluster.heal();
   expect(waiters.map((waiter) => old.stored(waiter).synced)).toEqual([1, 0]);
-  cluster.good(created);
+  // This one is safe to repeat, so it did not wait while the node was cut off.
+  expect(cluster.wait(created)).toMatchObject({ error: { fields: { outcome: "unknown" } } });
+  cluster.settle();
   expect(old.broker.topic("u")).toBeDefined();
 });
 
@@ -78,6 +80,22 @@ test("a write that is in the log of a deposed leader ends with an unknown outcom
   next(cluster, old);
 
   expect(old.refused(waiter)).toMatchObject({ code: "timeout", fields: { outcome: "unknown" } });
+});
+
+test("a linearizable read outlasts a short break, and ends at a node that stays cut off", () => {
+  const { cluster, old } = cutOff();
+  const patient = old.broker.readBarrier(60_000);
+  cluster.pass(3000);
+  cluster.heal();
+  cluster.good(patient);
+
+  cluster.isolate(old);
+  const startMs = cluster.nowMs;
+
+  expect(cluster.wait(old.broker.readBarrier(60_000))).toMatchObject({
+    error: { code: "no_quorum" },
+  });
+  expect(cluster.nowMs - startMs).toBeLessThan(10_000);
 });
 
 test("a request that waits for the leader's confirmation is refused as soon as the lead is lost", () => {

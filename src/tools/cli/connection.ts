@@ -20,7 +20,7 @@ const DAY_MS = 86_400_000;
 /** A node that is silent for so long is passed over, as the library would do it. */
 const READY_MS_MAX = 2000;
 
-/** Nodes that have just started have no leader either, so a command that would save a stale copy first waits for an election. */
+/** The peers of a node may only be restarting, so a command that would save a stale copy first waits for an election. */
 const ELECTION_MS_MAX = 8000;
 const ASK_AGAIN_MS = 250;
 
@@ -30,12 +30,12 @@ export interface Choice extends Access {
   readonly isStale: boolean;
 }
 
-/** Puts the first node that is ready in front, or else the first one that only lacks a leader. */
+/** Puts the first node that is ready in front, or else the first one that still answers local reads. */
 export async function preferReady(access: Access): Promise<Choice> {
   const { urls, ca } = access;
   const chosen = new AbortController();
   const signal = AbortSignal.any([chosen.signal, AbortSignal.timeout(READY_MS_MAX)]);
-  const ask = async (url: URL): Promise<{ ready?: unknown; reason?: unknown } | null> => {
+  const ask = async (url: URL): Promise<{ ready?: unknown; stale?: unknown } | null> => {
     const init = { ...transportOf(url, ca), redirect: "manual", signal } as const;
     return (await fetch(routeUrl(url, "/ready"), init)).json() as Promise<object | null>;
   };
@@ -44,7 +44,7 @@ export async function preferReady(access: Access): Promise<Choice> {
   let [ready, leaderless]: (URL | undefined)[] = [];
   for (const { url, reply } of asked) {
     const said = await reply;
-    if (said?.reason === "no_leader") leaderless ??= url;
+    if (said?.stale === true) leaderless ??= url;
     if (said?.ready !== true) continue;
     ready = url;
     break;

@@ -1,6 +1,7 @@
 // Health checks for load balancers and orchestrators.
 
 import { succeed } from "../../../base/lib/result.ts";
+import { readGate } from "../../serving/mod.ts";
 import { guarded } from "../guarded.ts";
 import { JSON_HEADERS, textReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
@@ -37,13 +38,16 @@ const READY: RouteDoc = {
   otherReplies: { 503: ReadyReply },
 };
 
-function notReady(reason: string, { advice, isEmpty }: HttpServices["lifecycle"]): Response {
+function notReady(reason: string, services: HttpServices): Response {
+  const { advice, isEmpty } = services.lifecycle;
+  const isStale = readGate(services) === undefined && services.broker.staleGate() !== undefined;
   const body = {
     ready: false,
     reason,
     message: advice,
     see: "/docs/operating/recovery",
     ...(isEmpty && { empty: true }),
+    ...(isStale && { stale: true }),
   };
   return new Response(`${JSON.stringify(body)}\n`, { ...JSON_HEADERS, status: 503 });
 }
@@ -68,12 +72,12 @@ export const healthRoutes = (services: HttpServices): readonly Route[] => [
     const query = checkQuery(HealthQuery, request.url);
     if (!query.ok) return query;
     if (query.value.connected && isConnecting(services))
-      return succeed(notReady("waiting_for_peers", services.lifecycle));
+      return succeed(notReady("waiting_for_peers", services));
     return succeed(textReply('{"ok":true}'));
   }),
   guarded(services, READY, () => {
     const reason = services.lifecycle.isStopping ? "stopping" : services.broker.status().reason;
     if (reason === "") return succeed(textReply('{"ready":true}'));
-    return succeed(notReady(reason, services.lifecycle));
+    return succeed(notReady(reason, services));
   }),
 ];

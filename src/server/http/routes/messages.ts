@@ -20,7 +20,6 @@ import {
   browse,
   findReadable,
   noTopic,
-  outsideStep,
   type PinnedTopic,
   type Position,
   partitionsOf,
@@ -89,16 +88,22 @@ function topicOf(services: HttpServices, call: Call, partition = 0): Result<Pinn
   return topic.value === undefined ? fail(noTopic(name)) : succeed(topic.value);
 }
 
+/** For a linearizable read, waits until this node has every acknowledged write. */
+async function catchUp(
+  { broker, config }: HttpServices,
+  { consistency }: Pick<Query, "consistency">,
+): Promise<Refusal | undefined> {
+  if (consistency !== "linearizable") return undefined;
+  const confirmed = await broker.readBarrier(config.writeTimeoutMs);
+  return confirmed.ok ? undefined : confirmed.error;
+}
+
 async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const checked = checkQuery(MessagesQuery, call.request.url);
   if (!checked.ok) return checked;
   const query = checked.value;
-  if (query.consistency === "linearizable") {
-    const confirmed = await outsideStep(() =>
-      services.broker.readBarrier(services.config.writeTimeoutMs),
-    );
-    if (!confirmed.ok) return confirmed;
-  }
+  const lagging = await catchUp(services, query);
+  if (lagging !== undefined) return fail(lagging);
   const topic = topicOf(services, call, query.partition);
   if (!topic.ok) return topic;
   const from = await startOf(topic.value, query);
@@ -243,6 +248,8 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
   if (!path.ok) return path;
   const query = checkQuery(MessageQuery, call.request.url);
   if (!query.ok) return query;
+  const lagging = await catchUp(services, query.value);
+  if (lagging !== undefined) return fail(lagging);
   const { partition, offset } = path.value;
   const topic = topicOf(services, call, partition);
   if (!topic.ok) return topic;
@@ -278,7 +285,7 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
   } = page.value;
   return message === undefined
     ? fail(
-        services.broker.staleGate() ??
+        (query.value.consistency ? undefined : services.broker.staleGate()) ??
           refuse(
             "not_found",
             `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,

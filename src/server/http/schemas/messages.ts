@@ -88,7 +88,7 @@ export const MessagesQuery = v.object({
 export const MessagePath = v.object({ ...PartitionPath.entries, offset: offsetInPath() });
 
 /** URL parameters of one message. */
-export const MessageQuery = v.object({ encoding, decode, context });
+export const MessageQuery = v.object({ encoding, decode, context, consistency: localByDefault });
 
 const Message = v.strictObject({
   ...RecordReply.entries,

@@ -500,6 +500,9 @@ export const ReadyReply = v.strictObject({
   message: v.optional(v.string()),
   see: v.optional(v.string()),
   empty: v.optional(v.literal(true)),
+  stale: v.optional(
+    v.pipe(yes, v.description("The node has lost the cluster, and answers only local reads.")),
+  ),
 });
 
 /** Reply of `/admin/sealed/status`, with the id of the last batch that was synced to disk. */

@@ -20,6 +20,8 @@ export interface Difference {
 const NODE = "test/quick/contract/node.test.ts";
 const NODE_REST = "test/middle/contract/node-rest.test.ts";
 const COMMANDS = "test/middle/contract/client-commands.test.ts";
+const ALL_RECORDS = "Queries and joins answer from all records";
+const MISTAKES = "Queries and joins refuse mistakes";
 
 /** One difference for each of several tests that share their code. The first has the edits. */
 const forEach = (tests: readonly string[], shared: Omit<Difference, "test">): Difference[] =>
@@ -170,6 +172,75 @@ export const DIFFERENCES: readonly Difference[] = [
       edits: [['test.each([\n  [\n    "create t q', 'test.skip.each([\n  [\n    "create t q']],
     },
   ),
+  {
+    file: NODE_REST,
+    test: "the documentation link of every error leads to an existing heading",
+    lines: ["The error `upgrade_pending`"],
+    edited: "test/suites/http/admin.ts",
+    edits: [
+      ["if (heading !== undefined)", 'if (heading !== undefined && code !== "upgrade_pending")'],
+    ],
+  },
+  {
+    file: "test/middle/kafka/groups.test.ts",
+    test: "a commit of -2 stores the start offset, also in a transaction in memory",
+    lines: ["Kafka's transactions are never kept in the leader's memory"],
+    edits: [
+      ['  ["memory", { RF_FEATURE_LEVEL_MAX: "3" }],\n])("a commit of -2', '])("a commit of -2'],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "reads Avro and Protobuf",
+    lines: [MISTAKES],
+    edited: "test/suites/http/query.ts",
+    edits: [
+      ['encoding: "binary", schema }', 'encoding: "binary", schema, on_error: "skip" }'],
+      ["JSON.stringify(schema) } },", 'JSON.stringify(schema), on_error: "skip" } },'],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "records in Confluent's framing are decoded with the schema of their number",
+    lines: [MISTAKES],
+    edited: "test/suites/http/stream-questions.ts",
+    edits: [['"confluent", ...decode }', '"confluent", on_error: "skip", ...decode }']],
+  },
+  {
+    file: NODE_REST,
+    test: "streams rows as NDJSON, with all other fields in the last line",
+    lines: [ALL_RECORDS],
+    edited: "test/suites/http/query.ts",
+    edits: [
+      ['await client().refused(client().post("/broker/query", request), "invalid_parameter");', ""],
+    ],
+  },
+  ...(
+    [
+      ["query", "[-1, 5001, ", "[-1, "],
+      ["join", "max_rows: 5001", "max_rows: -1"],
+    ] as const
+  ).map(([suite, before, after]) => ({
+    file: NODE_REST,
+    test: "errors name the missing or wrong field",
+    lines: [ALL_RECORDS],
+    edited: `test/suites/http/${suite}.ts`,
+    edits: [[before, after] as const],
+  })),
+  {
+    file: NODE_REST,
+    test: "say when they read only the usual number of records",
+    lines: [ALL_RECORDS],
+    edited: "test/suites/http/stream-answers.ts",
+    edits: [['test("say when they read only', 'test.skip("say when they read only']],
+  },
+  {
+    file: NODE_REST,
+    test: "return the first rows of an order",
+    lines: [ALL_RECORDS],
+    edited: "test/suites/http/stream-questions.ts",
+    edits: [['order_by: [{ field: "n" }] } });', 'order_by: [{ field: "n" }], emit_rows: 0 } });']],
+  },
 ];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */

@@ -134,27 +134,21 @@ export const BACKUP_STALL_MS = 60_000;
 export const BACKUP_PAUSE_MS = 3;
 /** Maximum number of records that a tail (streaming read) fetches from the broker at a time. */
 export const TAIL_RECORDS_MAX = 8192;
-/** Maximum number of records that one query, or one side of a join, may scan. */
+/** The largest `limit` of a query, or of one side of a join. */
 export const STREAM_RECORDS_MAX = 100_000;
-/** Records that one query, or one side of a join, may scan when the request sets no limit. */
-export const STREAM_RECORDS_DEFAULT = 200;
-/** Maximum number of records that a query with `"limit":"all"` may scan. */
-export const STREAM_ALL_RECORDS_MAX = 10_000_000;
-/** Maximum number of rows in the JSON reply to a query. */
-export const STREAM_ROWS_MAX = 5000;
-/** Maximum number of rows in the NDJSON reply to a query, which is streamed while the query runs. */
+/** The most rows that a query or join can ask for by number. */
 export const STREAM_LINES_MAX = 10_000_000;
-/** Number of rows of a join when the request sets no limit. */
-export const JOIN_ROWS_DEFAULT = 200;
+/** Maximum length of a join's cursor, which must fit into the body of the next request. */
+export const JOIN_CURSOR_BYTES_MAX = 524_288;
 /** Milliseconds by which the timestamps of two joined records may differ when the request sets no window. */
 export const JOIN_WINDOW_MS_DEFAULT = 60_000;
-/** Maximum bytes of rows in the JSON reply to a query: without this limit, 5000 records of 1 MiB would be 5 GiB. */
+/** Maximum bytes of rows in the JSON reply to a query or join. */
 export const STREAM_REPLY_BYTES_MAX = 16_777_216;
 /** Maximum number of groups (`group by`) of one query, counted per time window. */
 export const STREAM_GROUPS_MAX = 100_000;
-/** Approximate bytes of state that one query or join may keep in memory. */
+/** Approximate bytes of state that one query may keep in memory. */
 export const STREAM_STATE_BYTES_MAX = 268_435_456;
-/** Maximum number of pairs of records with equal keys that one join may compare. */
+/** Maximum number of pairs of records with equal keys that one join may compare without returning them. */
 export const STREAM_PAIRS_MAX = 10_000_000;
 /** Milliseconds that one query or join may run. */
 export const STREAM_TIME_MS_MAX = 120_000;
@@ -302,10 +296,6 @@ assert(
 assert(
   STREAM_TIME_MS_MAX < CONNECTION_IDLE_S * 1000,
   "A query must end before its connection is idle",
-);
-assert(
-  STREAM_ROWS_MAX <= STREAM_LINES_MAX,
-  "An NDJSON reply must allow at least as many rows as a JSON reply",
 );
 assert(BODY_DEADLINE_MS % ALARM_TICK_MS === 0, "Deadlines must be whole ticks");
 assert(

@@ -10,6 +10,8 @@ export const ERROR_CODES = [
   "invalid_parameter",
   "invalid_schema",
   "invalid_sql",
+  "invalid_cursor",
+  "unknown_field",
   "no_valid_messages",
   "unauthorized",
   "invalid_signature",

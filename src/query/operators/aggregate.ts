@@ -131,6 +131,8 @@ export class Aggregates {
   readonly #plan: Aggregation;
   readonly #limits: StreamLimits;
   readonly #groups = new Map<string, Group>();
+  /** The groups of a single field by its text, which is quicker to look up than an identity that must first be built. */
+  readonly #byText = new Map<string, Group>();
   readonly #cellBytes: number;
   #cells = 0;
   #bytes = 0;
@@ -238,18 +240,15 @@ export class Aggregates {
 
   #group(record: StreamRecord): Group {
     const { reads } = this.#plan;
-    const first = reads[0]?.(record);
+    const text = reads.length === 1 ? reads[0]?.(record) : undefined;
+    const known = typeof text === "string" ? this.#byText.get(text) : undefined;
+    if (known !== undefined) return known;
+    const values = reads.map((read) => read(record) ?? null);
     const identity =
-      reads.length === 1
-        ? identityOf(first ?? null)
-        : reads.map((read) => identityOf(read(record) ?? null)).join("");
-    return (
-      this.#groups.get(identity) ??
-      this.#newGroup(
-        identity,
-        reads.map((read) => read(record) ?? null),
-      )
-    );
+      values.length === 1 ? identityOf(values[0] as Value) : values.map(identityOf).join("");
+    const group = this.#groups.get(identity) ?? this.#newGroup(identity, values);
+    if (typeof text === "string") this.#byText.set(text, group);
+    return group;
   }
 
   #newGroup(identity: string, values: readonly Value[]): Group {

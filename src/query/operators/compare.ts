@@ -144,14 +144,21 @@ export function identityOf(value: Value): string {
   return `{${keys.map((key) => identityOf(key) + identityOf(fields[key] as Value)).join("")}}`;
 }
 
+/** See `markOf`. */
+export type Mark = string | number;
+
 /**
  * A hash key for a value: values that are equal by `equals` always have the same key. A number has the same key as a text
  * with this number or time. Different spellings of a number as text also share a key, but `equals` tells them apart.
  */
-export function markOf(value: Value): string {
+export function markOf(value: Value): Mark {
   const number = numberOf(value) ?? (typeof value === "string" ? timeInText(value) : undefined);
-  if (number !== undefined) return `n${digitsOf(number)}`;
-  if (typeof value === "string") return `s${value}`;
+  if (typeof number === "number" && Number.isSafeInteger(number)) return number;
+  if (number !== undefined) {
+    const digits = digitsOf(number);
+    return Number.isSafeInteger(Number(digits)) ? Number(digits) : digits;
+  }
+  if (typeof value === "string") return value;
   // All objects share one hash key: equal objects may spell their numbers differently, so their text cannot be the key. `equals` tells them apart.
   return typeof value === "object" ? "o" : String(value);
 }

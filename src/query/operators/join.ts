@@ -1,137 +1,20 @@
-// A windowed equi-join of two inputs, whose records arrive one by one in the order of their append times. It first collects
-// all records except late ones, and produces the pairs once both inputs have ended.
+// An equi-join of two inputs within a window of time.
+//
+// The join reads records into its two sides, and now and then sweeps them. A sweep closes each left record whose partners
+// have all been read: it returns the record's rows. Then it lets go of the right records that no left one can match any
+// more. A windowed join reads both sides in step, and so holds only its window. Any other join must hold the right side.
+//
+// A page is the same run, suspended when enough records are closed. All pages over the records that existed at the first
+// one are a round. A windowed inner join can go on with further rounds, which leave out the pairs of two old records.
 
-import { fail, type Result, succeed } from "../../base/lib/result.ts";
-import type { TimeUnit } from "../../base/lib/time-number.ts";
-import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { equals, type Fields, keyText, markOf, type Value } from "./compare.ts";
-import { Bucket } from "./join-bucket.ts";
+import type { Refusal } from "../../base/model/errors.ts";
+import { equals, type Fields, keyText, type Mark, type Value } from "./compare.ts";
+import { KeyIndex } from "./join-bucket.ts";
+import type { JoinPlan, SideName } from "./join-plan.ts";
+import { type JoinInput, type Member, NO_TIME, type SavedSide, Side } from "./join-side.ts";
 import { limitExceeded, type StreamLimits } from "./limits.ts";
-import { fieldsIn, MissingFields, warningsOfShares } from "./omissions.ts";
-import { compilePaths, invalid, type Read } from "./path.ts";
-import { type Condition, compileFilter, type Predicate } from "./predicate.ts";
-import { compileProjection, type Project } from "./project.ts";
-import { memoryOf, type StreamRecord } from "./record.ts";
-import { NewestTimes, TIME_MS_MAX, Times } from "./time.ts";
-
-/** The supported types of joins, as in SQL. */
-export const JOIN_TYPES = ["inner", "left", "right", "full"] as const;
-
-/** Maximum number of key fields in one join. */
-export const JOIN_KEYS_MAX = 16;
-
-/** A join without its input topics, as its HTTP request specifies it. */
-export interface JoinSpec {
-  readonly left_filter?: readonly Condition[] | undefined;
-  readonly right_filter?: readonly Condition[] | undefined;
-  readonly left_keys: readonly string[];
-  readonly right_keys: readonly string[];
-  readonly type: (typeof JOIN_TYPES)[number];
-  readonly size_ms: number;
-  /** Whether the right record of a joined pair must not be older than the left record. */
-  readonly left_first: boolean;
-  /** Milliseconds by which a record may arrive late and still be joined. Undefined: no record is too late. */
-  readonly allowed_lateness_ms: number | undefined;
-  readonly left_field?: string | undefined;
-  readonly right_field?: string | undefined;
-  readonly left_unit?: TimeUnit | undefined;
-  readonly right_unit?: TimeUnit | undefined;
-  readonly dedupe: "none" | "once" | "one_to_one";
-  /**
-   * With `dedupe: "once"`: whether a join returns pairs whose records have the same offset and partition. If a join is run
-   * in both directions, only one of them should return such pairs.
-   */
-  readonly keeps_ties: boolean;
-  readonly left_fields: readonly string[];
-  readonly right_fields: readonly string[];
-  readonly max_rows: number;
-  readonly missing_as: "null" | "empty";
-}
-
-/** Names the left or the right input of a join. */
-export type SideName = "left" | "right";
-
-interface SidePlan {
-  readonly wants: Predicate;
-  /** The filter adds its warnings to this list while it runs. */
-  readonly warnings: readonly string[];
-  readonly keys: readonly Read[];
-  readonly times: Times;
-  readonly project: Project;
-  readonly missing: MissingFields;
-  /** Whether the join returns the unmatched records of this side, as in an outer join. */
-  readonly isOuter: boolean;
-}
-
-/** The compiled plan of a join of two topics. */
-export interface JoinPlan {
-  readonly left: SidePlan;
-  readonly right: SidePlan;
-  readonly spec: JoinSpec;
-}
-
-/** Validates the definition of a join, and compiles it into a plan. */
-export function compileJoin(spec: JoinSpec): Result<JoinPlan, Refusal> {
-  const { left_keys: leftKeys, right_keys: rightKeys } = spec;
-  if (leftKeys.length === 0 || rightKeys.length === 0) return fail(refuse("missing_join_keys"));
-  if (leftKeys.length !== rightKeys.length)
-    return fail(
-      invalid("on.right_keys", `must name as many fields as on.left_keys: ${leftKeys.length}`),
-    );
-  if (leftKeys.length > JOIN_KEYS_MAX)
-    return fail(invalid("on.left_keys", `must have at most ${JOIN_KEYS_MAX} fields`));
-  if (!(spec.size_ms >= 0 && spec.size_ms <= TIME_MS_MAX))
-    return fail(invalid("window.size_ms", `must be from 0 to ${TIME_MS_MAX}`));
-  const { type } = spec;
-  const left = compileSide(spec, "left", type === "left" || type === "full");
-  if (!left.ok) return left;
-  const right = compileSide(spec, "right", type === "right" || type === "full");
-  return right.ok ? succeed({ left: left.value, right: right.value, spec }) : right;
-}
-
-function compileSide(spec: JoinSpec, side: SideName, isOuter: boolean): Result<SidePlan, Refusal> {
-  const warnings: string[] = [];
-  const wants = compileFilter(spec[`${side}_filter`] ?? [], `${side}.filter`, warnings);
-  if (!wants.ok) return wants;
-  const keys = compilePaths(spec[`${side}_keys`], `on.${side}_keys`);
-  if (!keys.ok) return keys;
-  const times = Times.compile({
-    field: spec[`${side}_field`],
-    unit: spec[`${side}_unit`],
-    fieldParameter: `window.${side}_field`,
-    unitParameter: `window.${side}_unit`,
-  });
-  if (!times.ok) return times;
-  const project = compileProjection(spec[`${side}_fields`], `emit.${side}_fields`);
-  if (!project.ok) return project;
-  return succeed({
-    wants: wants.value,
-    warnings,
-    keys: keys.value,
-    times: times.value,
-    project: project.value,
-    missing: new MissingFields([
-      ...spec[`${side}_keys`],
-      spec[`${side}_field`],
-      ...fieldsIn(spec[`${side}_filter`]),
-      ...spec[`${side}_fields`],
-    ]),
-    isOuter,
-  });
-}
-
-/** A record that a join keeps in memory until both inputs have ended. */
-interface Member {
-  /** The record's fields that appear in the join's output. */
-  readonly shown: Fields;
-  readonly keys: readonly Value[];
-  /** Whether the record has all join keys. Otherwise it matches nothing, as in SQL, but an outer join returns it. */
-  readonly hasKeys: boolean;
-  readonly timeMs: number;
-  readonly partition: number;
-  readonly offset: number;
-  isMatched: boolean;
-}
+import { warningsOfShares } from "./omissions.ts";
+import type { Place } from "./record-set.ts";
 
 /** One row of the result of a join. */
 export interface JoinRow {
@@ -143,61 +26,112 @@ export interface JoinRow {
   readonly right: Fields | null;
 }
 
-/** Approximate bytes of a record that a join keeps in memory, besides its fields and keys. */
-const MEMBER_BYTES = 500;
-
-class Side {
-  readonly plan: SidePlan;
-  readonly members: Member[] = [];
-  newestMs = Number.NEGATIVE_INFINITY;
-  readonly newestByPartition = new NewestTimes();
-  /** Number of records on this side of the join that passed its filter. */
-  matched = 0;
-  /** Number of records on this side of the join that lack one of the join keys. */
-  withoutKey = 0;
-  withoutTime = 0;
-  late = 0;
-
-  constructor(plan: SidePlan) {
-    this.plan = plan;
-  }
+/** Receives the rows of a join. */
+export interface JoinOutput {
+  /** Whether a page should end. */
+  readonly isFull: boolean;
+  row(row: JoinRow): void;
+  /** Called when a windowed join has let go of records. */
+  swept?(): void;
 }
 
-/** The state of a running join: collects the records of both sides, then produces the pairs. */
+/** A join between two pages. */
+export interface SavedJoin extends Readonly<Record<SideName, SavedSide>> {
+  readonly clockMs: number;
+  /** The left record among whose rows the page has ended, and for each partition its last partner that was returned. */
+  readonly cut: (Place & { readonly lasts: Readonly<Record<number, Place>> }) | null;
+}
+
+/** What a join with a cursor needs besides its plan. */
+export interface JoinPage {
+  /** Undefined for the first page. */
+  readonly saved: SavedJoin | undefined;
+  /** For each side, the most records whose rows the page returns. */
+  readonly limits: Readonly<Record<SideName, number>>;
+  /** Whether no record can be appended to one topic with an older time than the other topic has. */
+  readonly sharesClock: boolean;
+}
+
+/** The numbers of records at which a join changes its ways. Tests make them small. */
+export const JOIN_SIZES = {
+  /** A side that is so far ahead in time waits for the other, whenever that was appended. A smaller join is swept only once. */
+  lead: 20_000,
+  /** The fewest records between two sweeps. */
+  sweep: 2048,
+  /** Beyond so many held records, a side's rows are returned when they are known, and not in order. */
+  ordered: 50_000,
+  /** The left records that a join without a window takes before it reads the right side. */
+  batch: 100_000,
+  /** A page of a windowed join ends after reading so many, even without rows. */
+  pageReads: 1_000_000,
+};
+
+/** A join, or one page of it. */
 export class JoinRun {
-  readonly #plan: JoinPlan;
-  readonly #limits: StreamLimits;
   readonly left: Side;
   readonly right: Side;
-  #rowsMax: number;
-  #bytes = 0;
-  #pairs = 0;
-  /** The least distance of equal keys outside the window; 0 once any are inside. */
-  #missMs = Infinity;
   rows = 0;
   /** Number of joined rows that were not returned because of `max_rows`. */
   rowsLeftOut = 0;
   outerLeft = 0;
   outerRight = 0;
+  readonly #plan: JoinPlan;
+  readonly #limits: StreamLimits;
+  readonly #output: JoinOutput;
+  readonly #page: JoinPage | undefined;
+  readonly #sizes: typeof JOIN_SIZES;
+  /** For each side, how many more records may have rows on this page. */
+  readonly #room: Record<SideName, number>;
+  #index: KeyIndex<Member> | undefined;
+  #cut: SavedJoin["cut"];
+  /** The newest append time that either input has shown. */
+  #clockMs: number;
+  /** The pairs that were compared and gave no row. */
+  #misses = 0;
+  /** The least distance of equal keys outside the window; 0 once any are inside. */
+  #missMs = Infinity;
 
-  constructor(plan: JoinPlan, limits: StreamLimits) {
+  constructor(
+    plan: JoinPlan,
+    limits: StreamLimits,
+    inputs: Readonly<Record<SideName, JoinInput>>,
+    output: JoinOutput,
+    page?: JoinPage,
+    sizes = JOIN_SIZES,
+  ) {
+    const sideOf = (name: SideName): Side =>
+      new Side(plan[name], plan.spec, inputs[name], page && { saved: page.saved?.[name] });
+    this.left = sideOf("left");
+    this.right = sideOf("right");
+    this.left.other = this.right;
+    this.right.other = this.left;
     this.#plan = plan;
     this.#limits = limits;
-    this.left = new Side(plan.left);
-    this.right = new Side(plan.right);
-    this.#rowsMax = plan.spec.max_rows;
+    this.#output = output;
+    this.#page = page;
+    this.#sizes = sizes;
+    this.#room = { left: Infinity, right: Infinity, ...page?.limits };
+    this.#cut = page?.saved?.cut ?? null;
+    this.#clockMs = page?.saved?.clockMs ?? NO_TIME;
   }
 
-  /** Makes the join return no more rows, because the reply is large enough. */
-  shut(): void {
-    this.#rowsMax = Math.min(this.#rowsMax, this.rows);
+  /** Whether the join has returned all rows of its inputs. */
+  get isComplete(): boolean {
+    const { left, right } = this;
+    if (!left.hasEnded || left.held.length > 0) return false;
+    return right.wanted ? !right.plan.isOuter : right.hasEnded && right.held.length === 0;
+  }
+
+  /** Whether the last page can be followed by a round over newer records. */
+  get isLive(): boolean {
+    return this.#page !== undefined && this.#plan.isWindowed && this.#plan.spec.type === "inner";
   }
 
   /** Warnings for the client about the fields and times of the joined records. */
   get warnings(): readonly string[] {
-    const all = (["left", "right"] as const).flatMap((name) => {
-      const [side, records] = [this[name], `${name} records`];
-      const { missing, warnings, times } = side.plan;
+    const all = [this.left, this.right].flatMap((side) => {
+      const { name, missing, warnings, times } = side.plan;
+      const records = `${name} records`;
       const shares = warningsOfShares(side, side.matched, records);
       return [...missing.warnings(records), ...warnings, ...times.warnings, ...shares];
     });
@@ -209,101 +143,223 @@ export class JoinRun {
     return all;
   }
 
-  /** The join's watermark: the lesser of both sides' newest timestamps, minus the allowed lateness; undefined if a side is empty. */
+  /** The lesser of both sides' newest times, minus the allowed lateness; undefined if a side is empty. */
   get watermarkMs(): number | undefined {
-    const newest = Math.min(this.left.newestMs, this.right.newestMs);
-    if (newest === Number.NEGATIVE_INFINITY) return undefined;
-    return newest - (this.#plan.spec.allowed_lateness_ms ?? 0);
+    const slowerMs = Math.min(this.left.progress.newestMs, this.right.progress.newestMs);
+    if (slowerMs === NO_TIME) return undefined;
+    return slowerMs - (this.#plan.spec.allowed_lateness_ms ?? 0);
   }
 
-  /** Adds a record to the left or right side of the join. Returns a refusal when a limit is exceeded. */
-  take(name: SideName, record: StreamRecord): Refusal | undefined {
-    const side = this[name];
-    const { wants, times, keys: reads, project, missing } = side.plan;
-    missing.take(record);
-    if (!wants(record)) return undefined;
-    side.matched += 1;
-    const timeMs = times.of(record);
-    if (timeMs === undefined) {
-      side.withoutTime += 1;
-      return undefined;
+  /** Reads the inputs, and passes the rows to the output. */
+  run(): Refusal | undefined {
+    const { left, right } = this;
+    const { isWindowed } = this.#plan;
+    const { lead, sweep, pageReads } = this.#sizes;
+    while (left.isReloading) left.read();
+    if (isWindowed) while (right.isReloading) right.read();
+    else this.#readFirst();
+    const isPage = this.#page !== undefined;
+    for (let reads = isPage || !isWindowed ? 0 : lead; ; ) {
+      for (let side = this.#next(); side !== undefined && reads-- > 0; side = this.#next())
+        side.read();
+      const refusal = left.refusal ?? right.refusal ?? this.#sweep();
+      if (refusal !== undefined) return refusal;
+      if (this.#next() === undefined || this.#isPageOver) return undefined;
+      if (isWindowed) this.#output.swept?.();
+      if (isPage && isWindowed && left.scanned + right.scanned >= pageReads) return undefined;
+      // A sweep visits all records of the window, so it waits for half as many new ones.
+      const held = isWindowed ? left.held.length + right.held.length : 0;
+      reads = Math.max(Math.min(sweep, this.#room.left), held >> 1);
     }
-    if (timeMs > side.newestMs) side.newestMs = timeMs;
-    const { allowed_lateness_ms: allowedMs, size_ms: sizeMs } = this.#plan.spec;
-    const newestMs = Math.min(
-      side.newestByPartition.advance(record.partition, timeMs),
-      (name === "left" ? this.right : this.left).newestMs,
-    );
-    if (allowedMs !== undefined && timeMs < newestMs - allowedMs - sizeMs) {
-      side.late += 1;
-      return undefined;
-    }
-    const keys = reads.map((read) => read(record) ?? null);
-    // A null join key never matches, as in SQL. Otherwise all records without a value would match each other.
-    const hasKeys = !keys.includes(null);
-    if (!hasKeys) side.withoutKey += 1;
-    if (!hasKeys && !side.plan.isOuter) return undefined;
-    const { partition, offset } = record;
-    const shown = project(record);
-    side.members.push({ shown, keys, hasKeys, timeMs, partition, offset, isMatched: false });
-    this.#bytes += MEMBER_BYTES + memoryOf(shown) + memoryOf(keys);
-    const { stateBytesMax } = this.#limits;
-    return this.#bytes > stateBytesMax ? limitExceeded("state_bytes", stateBytesMax) : undefined;
   }
 
-  /**
-   * Yields the rows of the join: each left record with its matches, in the order of the right records, or alone if
-   * unmatched left records are requested. Unmatched right records follow at the end. Sometimes yields undefined, so that
-   * the caller can let other work run.
-   */
-  *pairs(): Generator<JoinRow | undefined, Refusal | undefined> {
-    const { spec } = this.#plan;
-    const buckets = new Map<string, Bucket<Member>>();
-    let steps = 0;
-    for (const right of this.right.members) {
-      if (++steps % STEPS_PER_YIELD === 0) yield undefined;
-      if (right.hasKeys)
-        buckets.getOrInsertComputed(markOfAll(right.keys), () => new Bucket()).add(right);
-    }
-    for (const left of this.left.members) {
-      if (++steps % STEPS_PER_YIELD === 0) yield undefined;
-      const bucket = left.hasKeys ? buckets.get(markOfAll(left.keys)) : undefined;
-      const fromMs = left.timeMs - (spec.left_first ? 0 : spec.size_ms);
-      const toMs = left.timeMs + spec.size_ms;
-      if (this.#missMs !== 0)
-        for (const right of bucket?.around(fromMs, toMs) ?? []) this.#noteMiss(left, right);
-      for (const right of bucket?.within(fromMs, toMs) ?? []) {
-        this.#pairs += 1;
-        if (this.#pairs > this.#limits.pairsMax)
-          return limitExceeded("pairs", this.#limits.pairsMax);
-        if (++steps % STEPS_PER_YIELD === 0) yield undefined;
-        if (!this.#doMatch(left, right)) continue;
-        left.isMatched = true;
-        right.isMatched = true;
-        if (this.#hasRoom()) yield this.#row(left, right);
-        if (spec.dedupe === "one_to_one") break;
-      }
-      if (left.isMatched || !this.left.plan.isOuter) continue;
-      this.outerLeft += 1;
-      if (this.#hasRoom()) yield this.#row(left, undefined);
-    }
-    if (!this.right.plan.isOuter) return undefined;
-    for (const right of this.right.members) {
-      if (++steps % STEPS_PER_YIELD === 0) yield undefined;
-      if (right.isMatched) continue;
-      this.outerRight += 1;
-      if (this.#hasRoom()) yield this.#row(undefined, right);
-    }
+  /** Where the next page begins to read each side, and what it must know. */
+  save(): { readonly from: Record<SideName, readonly number[]>; readonly saved: SavedJoin } {
+    const { isComplete } = this;
+    const saveSide = (side: Side) =>
+      side.save(isComplete ? side.nextReachedMs(this.#sharedClockMs) : undefined);
+    const [left, right] = [saveSide(this.left), saveSide(this.right)];
+    return {
+      from: { left: left.from, right: right.from },
+      saved: { left: left.saved, right: right.saved, clockMs: this.#clockMs, cut: this.#cut },
+    };
+  }
+
+  get #sharedClockMs(): number {
+    return this.#page?.sharesClock ? this.#clockMs : NO_TIME;
+  }
+
+  get #isReplyFull(): boolean {
+    if (this.#page === undefined) return false;
+    return this.#output.isFull || this.rows >= (this.#plan.spec.max_rows ?? Infinity);
+  }
+
+  get #isPageOver(): boolean {
+    return this.#isReplyFull || this.#room.left === 0 || this.#room.right === 0;
+  }
+
+  /** Without a window: takes a batch of left records. If no others follow in this request, it needs only their partners. */
+  #readFirst(): void {
+    const { left, right } = this;
+    const batch = Math.min(this.#sizes.batch, this.#room.left);
+    while (left.held.length < batch && !left.hasEnded) left.read();
+    if (left.held.length === 0) return;
+    if (this.#page !== undefined || (left.hasEnded && !right.plan.isOuter))
+      right.wanted = new Set(left.held.map(({ mark }) => mark));
+    while (!right.hasEnded) right.read();
+  }
+
+  /** The side to read from; undefined if the request has read all that it needs. */
+  #next(): Side | undefined {
+    const { left, right } = this;
+    if (right.wanted !== undefined) return undefined;
+    const [leftMs, rightMs] = [left.nextMs, right.nextMs];
+    if (leftMs !== Infinity && leftMs > this.#clockMs) this.#clockMs = leftMs;
+    if (rightMs !== Infinity && rightMs > this.#clockMs) this.#clockMs = rightMs;
+    if (rightMs === Infinity) return leftMs === Infinity ? undefined : left;
+    if (leftMs === Infinity || this.#mustWait(left)) return right;
+    return this.#mustWait(right) || leftMs <= rightMs ? left : right;
+  }
+
+  #mustWait({ progress, other }: Side): boolean {
+    if (progress.lead < this.#sizes.lead) return false;
+    if (other.progress.newestMs < progress.leadMs) return true;
+    progress.lead = 0;
+    return false;
+  }
+
+  /** No record that the join has yet to take from a side has an older time. */
+  #floorMs(side: Side): number {
+    if (!this.#plan.isWindowed) return side.hasEnded ? Infinity : -Infinity;
+    if (!this.isLive || !side.hasEnded || side.other.hasEnded) return side.floorMs;
+    // While the next round's floor still rises, records wait for it. So the cursor keeps only those that are above it at last.
+    const futureMs = this.#futureFloorMs(side);
+    const rises = side.plan.isOrdered
+      ? side.other.plan.isOrdered && futureMs === this.#clockMs
+      : side.other.progress.newestMs < side.settledMs(NO_TIME);
+    return rises ? futureMs : Infinity;
+  }
+
+  /** Like `#floorMs`, for the records of the next round. */
+  #futureFloorMs(side: Side): number {
+    return this.isLive ? side.futureFloorMs(this.#sharedClockMs) : Infinity;
+  }
+
+  #sweep(): Refusal | undefined {
+    // Otherwise the left records could fill every page, and the right ones would pile up.
+    if (this.#page !== undefined) this.#closeRight();
+    this.#closeLeft();
+    const { pairsMax } = this.#limits;
+    if (this.#misses > pairsMax) return limitExceeded("pairs", pairsMax);
+    this.#closeRight();
     return undefined;
   }
 
-  #hasRoom(): boolean {
-    if (this.rows < this.#rowsMax) {
-      this.rows += 1;
-      return true;
+  /** Whether a side's records are closed only in their order. */
+  #keepsOrder({ held }: Side): boolean {
+    return this.#page === undefined && held.length <= this.#sizes.ordered;
+  }
+
+  #closeLeft(): void {
+    const { left, right } = this;
+    const { size_ms: sizeMs, dedupe } = this.#plan.spec;
+    const [floorMs, futureMs] = [this.#floorMs(right), this.#futureFloorMs(right)];
+    const keepsOrder = this.#keepsOrder(left);
+    if (this.#index?.isOf(right.held) === false) this.#index = undefined;
+    // With `one_to_one` the earlier of two records with one key chooses first.
+    const waiting = new Set<Mark | undefined>();
+    // Compaction can remove the record.
+    if (this.#cut !== null && !left.held.some((member) => this.#isCut(member))) this.#cut = null;
+    let isStopped = false;
+    left.held = left.held.filter((member) => {
+      isStopped ||= this.#room.left === 0 || this.#isReplyFull;
+      if (isStopped || (this.#cut !== null && !this.#isCut(member))) return true;
+      const lastMs = member.timeMs + sizeMs;
+      if (lastMs >= floorMs || (waiting.size > 0 && waiting.has(member.mark))) {
+        isStopped = keepsOrder;
+        if (dedupe === "one_to_one") waiting.add(member.mark);
+        return true;
+      }
+      const { rows } = this;
+      isStopped = !this.#returnRows(member);
+      if (isStopped) return true;
+      if (!member.isOld || this.rows > rows) this.#room.left -= 1;
+      left.close(member, lastMs >= futureMs);
+      return false;
+    });
+  }
+
+  #isCut({ partition, offset, item }: Member): boolean {
+    return (
+      this.#cut?.offset === offset && this.#cut.partition === partition && this.#cut.item === item
+    );
+  }
+
+  /** Returns the rows of a left record whose partners have all been read; false if it has to stop before their end. */
+  #returnRows(left: Member): boolean {
+    const { size_ms: sizeMs, left_first: isLeftFirst } = this.#plan.spec;
+    this.#index ??= new KeyIndex(this.right.held);
+    const bucket = this.#index.of(left.mark);
+    const [fromMs, toMs] = [left.timeMs - (isLeftFirst ? 0 : sizeMs), left.timeMs + sizeMs];
+    if (this.#missMs !== 0)
+      for (const right of bucket?.around(fromMs, toMs) ?? []) this.#noteMiss(left, right);
+    const partners = bucket?.within(fromMs, toMs) ?? [];
+    const lasts = this.#cut?.lasts;
+    if (lasts !== undefined) this.left.match(left);
+    for (const right of partners) {
+      if (this.left.isUsedUp(left)) break;
+      if (lasts !== undefined && !isAfter(right, lasts[right.partition])) continue;
+      if (this.#misses > this.#limits.pairsMax) return false;
+      if (!this.#doMatch(left, right)) {
+        this.#misses += 1;
+        continue;
+      }
+      if (this.#isReplyFull) {
+        const passed = partners
+          .slice(0, partners.indexOf(right))
+          .filter((one) => isAfter(one, lasts?.[one.partition]));
+        const newer = Object.fromEntries(passed.map((one) => [one.partition, placeOf(one)]));
+        this.#cut = { ...placeOf(left), lasts: { ...lasts, ...newer } };
+        return false;
+      }
+      this.left.match(left);
+      this.right.match(right);
+      this.#return(left, right);
     }
-    this.rowsLeftOut += 1;
-    return false;
+    this.#cut = null;
+    if (left.isMatched || !this.left.plan.isOuter) return true;
+    this.outerLeft += 1;
+    this.#return(left, undefined);
+    return true;
+  }
+
+  #closeRight(): void {
+    const { left, right } = this;
+    const { isOuter } = right.plan;
+    const isLast = left.hasEnded && left.held.length === 0;
+    if (right.wanted !== undefined || (isOuter && !isLast && this.#keepsOrder(right))) return;
+    // The times that open and unread left records can have.
+    let fromMs = this.#floorMs(left);
+    if (fromMs === -Infinity) return;
+    let toMs = fromMs === Infinity ? -Infinity : Infinity;
+    for (const { timeMs } of left.held) {
+      fromMs = Math.min(fromMs, timeMs);
+      toMs = Math.max(toMs, timeMs);
+    }
+    const { size_ms: sizeMs, left_first: isLeftFirst } = this.#plan.spec;
+    const futureMs = this.#futureFloorMs(left);
+    right.held = right.held.filter((member) => {
+      const lastMs = member.timeMs + (isLeftFirst ? 0 : sizeMs);
+      if (lastMs >= fromMs && member.timeMs - sizeMs <= toMs) return true;
+      if (isOuter && !member.isMatched) {
+        if (this.#room.right === 0 || this.#isReplyFull) return true;
+        this.#room.right -= 1;
+        this.outerRight += 1;
+        this.#return(undefined, member);
+      }
+      right.close(member, lastMs >= futureMs);
+      return false;
+    });
   }
 
   #noteMiss(left: Member, right: Member | undefined): void {
@@ -317,38 +373,37 @@ export class JoinRun {
     const { dedupe, keeps_ties: keepsTies } = this.#plan.spec;
     if (!haveEqualKeys(left, right)) return false;
     this.#missMs = 0;
+    if (left.isOld && right.isOld) return false;
     // With `dedupe: "once"`, a join keeps only one of the pairs (a, b) and (b, a). Any consistent order of the records can decide which.
     const order = left.offset - right.offset || left.partition - right.partition;
     if (dedupe === "once" && (order > 0 || (order === 0 && !keepsTies))) return false;
-    return !(dedupe === "one_to_one" && right.isMatched);
+    return !this.right.isUsedUp(right);
   }
 
-  #row(left: Member | undefined, right: Member | undefined): JoinRow {
-    const none = this.#plan.spec.missing_as === "empty" ? {} : null;
-    const keys = left?.keys ?? right?.keys ?? [];
-    return {
-      key: keys.map(keyText).join("|"),
+  #return(left: Member | undefined, right: Member | undefined): void {
+    const { max_rows: rowsMax = Infinity, missing_as: missingAs } = this.#plan.spec;
+    if (this.rows >= rowsMax) {
+      this.rowsLeftOut += 1;
+      this.#misses += Number(left !== undefined && right !== undefined);
+      return;
+    }
+    this.rows += 1;
+    const none = missingAs === "empty" ? {} : null;
+    const { keys } = (left ?? right) as Member;
+    this.#output.row({
+      key: keys.length === 1 ? keyText(keys[0] as Value) : keys.map(keyText).join("|"),
       left_ts_ms: left?.timeMs ?? null,
       right_ts_ms: right?.timeMs ?? null,
       left: left === undefined ? none : left.shown,
       right: right === undefined ? none : right.shown,
-    };
+    });
   }
 }
+
+const placeOf = ({ partition, offset, item }: Place): Place => ({ partition, offset, item });
+
+const isAfter = ({ offset, item }: Place, other: Place | undefined): boolean =>
+  other === undefined || (offset - other.offset || item - other.item) > 0;
 
 const haveEqualKeys = (left: Member, right: Member): boolean =>
   left.keys.every((key, i) => equals(key, right.keys[i] as Value));
-
-/** Number of record pairs that a join compares before its generator yields to other work: about ten microseconds. */
-const STEPS_PER_YIELD = 256;
-
-/** A hash key for the join keys of a record: equal join keys always have the same hash key. */
-function markOfAll(keys: readonly Value[]): string {
-  if (keys.length === 1) return markOf(keys[0] as Value);
-  let mark = "";
-  for (const key of keys) {
-    const one = markOf(key);
-    mark += `${one.length}:${one}`;
-  }
-  return mark;
-}

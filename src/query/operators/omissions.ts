@@ -1,6 +1,7 @@
-// Warns when an answer rests on fewer records than its request suggests: a field is in no record, or many records were left out.
+// Tells when an answer rests on fewer records than its request suggests: a field is in no record, or many records were left out.
 
 import { nearField } from "../../base/lib/nearest.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Value } from "./compare.ts";
 import { compilePath, isFields, type Read } from "./path.ts";
 import type { Condition } from "./predicate.ts";
@@ -22,10 +23,13 @@ export const fieldsIn = (conditions: readonly Condition[] = []): string[] =>
 export class MissingFields {
   #missing: readonly (readonly [path: string, read: Read])[];
   readonly #names = new Set<string>();
+  readonly #needed: readonly (string | undefined)[];
   #records = 0;
 
-  constructor(paths: readonly (string | undefined)[]) {
-    this.#missing = [...new Set(paths)].flatMap((path = "") => {
+  /** @param needed The fields without which the answer would mean nothing. */
+  constructor(needed: readonly (string | undefined)[], others: readonly (string | undefined)[]) {
+    this.#needed = needed;
+    this.#missing = [...new Set([...needed, ...others])].flatMap((path = "") => {
       const read = compilePath(path, "field");
       return read.ok ? [[path, read.value] as const] : [];
     });
@@ -38,13 +42,35 @@ export class MissingFields {
     if (this.#records++ < SAMPLE_RECORDS) this.#collect(record.value, "", DEPTH_MAX);
   }
 
+  get hasRecords(): boolean {
+    return this.#records > 0;
+  }
+
+  get paths(): string[] {
+    return this.#missing.map(([path]) => path);
+  }
+
+  /** Takes over what earlier pages have found. */
+  keepOnly(paths: readonly string[]): void {
+    this.#missing = this.#missing.filter(([path]) => paths.includes(path));
+  }
+
   /** @param records What the records are called in a sentence. */
   warnings(records = "records"): string[] {
     if (this.#records === 0) return [];
-    return this.#missing.map(([path]) => {
-      const near = this.#nearest(path);
-      return `Field ${path} is in none of the ${records} that were read${near === undefined ? "" : `: did you mean ${near}?`}`;
-    });
+    return this.paths.map((path) => this.#sentence(path, `${records} that were read`));
+  }
+
+  /** The refusal of a request that has read a whole topic, if a needed field is missing. */
+  refusal(records = "records"): Refusal | undefined {
+    const field = this.paths.find((path) => this.#needed.includes(path));
+    if (field === undefined) return undefined;
+    return refuse("unknown_field", this.#sentence(field, records), { field });
+  }
+
+  #sentence(path: string, records: string): string {
+    const near = this.#nearest(path);
+    return `Field ${path} is in none of the ${records}${near === undefined ? "" : `: did you mean ${near}?`}`;
   }
 
   #nearest(path: string): string | undefined {

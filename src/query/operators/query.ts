@@ -57,13 +57,14 @@ export interface QueryPlan {
 
 /** Validates the definition of a query, and compiles it into a plan. */
 export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
+  const isAggregated = spec.aggregate !== undefined || spec.window !== undefined;
   const {
     left_fields: fields = [],
     order_by: orderBy,
-    emit_rows: rowsMax = 0,
+    emit_rows: rowsMax = isAggregated && orderBy === undefined ? 0 : Infinity,
   } = spec.transform ?? {};
   if (orderBy !== undefined && rowsMax === 0)
-    return fail(invalid("transform.order_by", "needs emit_rows, the number of rows"));
+    return fail(invalid("transform.order_by", "needs emit_rows above 0"));
   const unnest = spec.unnest === undefined ? undefined : compileUnnest(spec.unnest, "unnest");
   if (unnest?.ok === false) return unnest;
   const warnings: string[] = [];
@@ -74,7 +75,6 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
   const order =
     orderBy === undefined ? undefined : compileOrder(orderBy, "transform.order_by", compilePath);
   if (order?.ok === false) return order;
-  const isAggregated = spec.aggregate !== undefined || spec.window !== undefined;
   const aggregation = isAggregated
     ? compileAggregation(spec.aggregate ?? {}, spec.window, warnings)
     : undefined;
@@ -84,8 +84,8 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
     wants: wants.value,
     warnings,
     watched: new WatchedFields(spec.filter, spec.aggregate?.measures, orderBy),
-    missing: new MissingFields(fieldsOf(spec)),
-    missingList: new MissingFields([spec.unnest]),
+    missing: new MissingFields(neededFieldsOf(spec), otherFieldsOf(spec)),
+    missingList: new MissingFields([], [spec.unnest]),
     project: project.value,
     order: order?.value,
     rowsMax,
@@ -93,11 +93,15 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
   });
 }
 
-const fieldsOf = ({ filter, window, aggregate, transform }: QuerySpec): (string | undefined)[] => [
-  ...fieldsIn(filter),
+const neededFieldsOf = ({ window, aggregate }: QuerySpec): (string | undefined)[] => [
   window?.field,
   ...(aggregate?.group_by ?? []),
-  ...(aggregate?.measures ?? []).flatMap((measure) => [measure.field, ...fieldsIn(measure.filter)]),
+  ...(aggregate?.measures ?? []).map(({ field }) => field),
+];
+
+const otherFieldsOf = ({ filter, aggregate, transform }: QuerySpec): string[] => [
+  ...fieldsIn(filter),
+  ...(aggregate?.measures ?? []).flatMap((measure) => fieldsIn(measure.filter)),
   ...(transform?.left_fields ?? []),
   ...(transform?.order_by ?? []).map(({ field }) => field),
 ];
@@ -130,7 +134,6 @@ export class QueryRun {
   readonly #aggregates: Aggregates | undefined;
   readonly #ranked: Top<RankedRow> | undefined;
   #rankedBytes = 0;
-  #rowsMax: number;
   /** Number of records that passed the query's filter. With `unnest`, each list item counts as one record. */
   matched = 0;
   rows = 0;
@@ -142,7 +145,6 @@ export class QueryRun {
     this.#plan = plan;
     this.#limits = limits;
     this.#output = output;
-    this.#rowsMax = rowsMax;
     this.#aggregates = aggregation && new Aggregates(aggregation, limits);
     this.#ranked =
       order && new Top(rowsMax, (a, b) => order.compare(a.rank, b.rank) || a.number - b.number);
@@ -158,12 +160,7 @@ export class QueryRun {
    * aggregates. The next page starts after the record of the last row, so the rows do not depend on the page size.
    */
   get isFull(): boolean {
-    return !this.readsAll && this.#plan.rowsMax > 0 && this.rows >= this.#rowsMax;
-  }
-
-  /** Makes the query return no more rows, because the reply is large enough. */
-  shut(): void {
-    this.#rowsMax = Math.min(this.#rowsMax, this.rows);
+    return !this.readsAll && this.#plan.rowsMax > 0 && this.rows >= this.#plan.rowsMax;
   }
 
   /** Feeds a record to the query. @returns a refusal when a limit is exceeded. */
@@ -239,7 +236,7 @@ export class QueryRun {
   #emit(row: Fields): void {
     // One stored record can contain several objects. A query that neither aggregates nor sorts returns all of them, so
     // there may be a few more rows than requested.
-    if (this.rows < this.#rowsMax || !this.readsAll) {
+    if (this.rows < this.#plan.rowsMax || !this.readsAll) {
       this.rows += 1;
       this.#output.row(row);
     } else {

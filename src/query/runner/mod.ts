@@ -9,6 +9,7 @@ export {
   SCHEMAS_SOURCE,
   type SchemasSource,
 } from "./decode-request.ts";
+export { type CursorSide, type JoinCursor, readCursor } from "./join-cursor.ts";
 export {
   type Query,
   type QueryHost,
@@ -17,4 +18,4 @@ export {
 } from "./query-processes.ts";
 export { putSlice } from "./record-chunk.ts";
 export type { PartitionRange, ReplyForm, TableSource } from "./sql-request.ts";
-export type { StreamDetails, StreamSource } from "./stream-request.ts";
+export type { PageRequest, StreamDetails, StreamSource } from "./stream-request.ts";

@@ -29,6 +29,8 @@ const TABLE: Readonly<
   invalid_parameter: spec(400, "Parameter is invalid"),
   invalid_schema: spec(400, "Schema is invalid"),
   invalid_sql: spec(400, "SQL statement is invalid"),
+  invalid_cursor: spec(400, "Cursor is invalid"),
+  unknown_field: spec(400, "Field is in no record"),
   no_valid_messages: spec(400, "Request body has no messages: every line is empty"),
   unauthorized: spec(401, "Authorization header must carry a known bearer token"),
   invalid_signature: spec(401, "Signature of the webhook is not valid"),

@@ -6,7 +6,6 @@ import { type ConversionConfig, toJsonSchema, toJsonSchemaDefs } from "@valibot/
 import { Elysia } from "elysia";
 import * as v from "valibot";
 import { PACKINGS } from "./body/packed-body.ts";
-import { StrictQuery } from "./reply/warnings.ts";
 import { type HeaderDoc, isWrite, type RouteDoc } from "./route.ts";
 import type { ParameterSchema } from "./schemas/check.ts";
 import { BODY_EXAMPLES, ORDER, pathExample } from "./schemas/examples.ts";
@@ -175,7 +174,6 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
     status,
     replyOf(schemas, schema, "Not available now"),
   ]);
-  const isStrictImplied = route.isLenient === true && route.body !== "bytes";
   return {
     operationId: route.id,
     summary: route.summary,
@@ -184,7 +182,6 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
     parameters: [
       ...parametersOf("path", route.params, route),
       ...parametersOf("query", route.query),
-      ...parametersOf("query", isStrictImplied ? StrictQuery : undefined),
       // Without a token nothing is decompressed.
       ...(route.body === undefined || route.access === "open" ? [] : [CONTENT_ENCODING])
         .concat(route.headers ?? [])

@@ -67,10 +67,7 @@ export interface RouteDoc {
   readonly headers?: readonly HeaderDoc[];
   /** The schema of the route's JSON request body, or `bytes` if the body is arbitrary bytes. */
   readonly body?: GenericSchema | "bytes";
-  /**
-   * Set if the route ignores what it does not know, although its method is not GET: a query its members of the body, which
-   * it names in `warnings`, and ingest its senders' own URL parameters.
-   */
+  /** Set if the route ignores unknown URL parameters although it writes, because its senders add their own. */
   readonly isLenient?: boolean;
   /** Whether a URL parameter counts as the body's field of its name. */
   readonly hasUrlFields?: boolean;

@@ -5,7 +5,7 @@ import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { LARGE_BYTES, SLIGHT_BYTES } from "../serving/mod.ts";
 import { declaredLength, readBody } from "./body/read-body.ts";
-import { warningsFor, withWarnings } from "./reply/warnings.ts";
+import { withWarnings } from "./reply/warnings.ts";
 import type { Call, Handler, Outcome } from "./route.ts";
 import { checkJson, NoBody } from "./schemas/check.ts";
 import { checkingBytes, handOverBytes, jsonLimitsOf } from "./schemas/json-limits.ts";
@@ -37,8 +37,6 @@ export function withoutBody(
 interface JsonOptions {
   /** Parses the text of the request body. Throws when the text is not JSON. */
   readonly parse?: (text: string) => unknown;
-  /** Set if the handler puts the warnings into its reply itself. */
-  readonly isWarnedByHandler?: boolean;
 }
 
 /**
@@ -49,11 +47,9 @@ export async function withJson<Body>(
   services: RouteServices,
   call: Call,
   schema: GenericSchema<unknown, Body>,
-  handle: (body: Body, warnings: readonly string[]) => Outcome | Promise<Outcome>,
-  { parse, isWarnedByHandler = false }: JsonOptions = {},
+  handle: (body: Body) => Outcome | Promise<Outcome>,
+  { parse }: JsonOptions = {},
 ): Promise<Outcome> {
-  const collected = call.doc.isLenient === true ? warningsFor(call.request) : succeed(undefined);
-  if (!collected.ok) return collected;
   const account = services.admission.of(call.grant.scope);
   const held = await readBody(
     services,
@@ -66,7 +62,7 @@ export async function withJson<Body>(
   const { rerouter, memoryGate } = services;
   const url = call.doc.hasUrlFields === true ? call.request.url : undefined;
   const type = call.request.headers.get("content-type");
-  const check = () => checkJson(schema, bytes, parse, collected.value, url, type);
+  const check = () => checkJson(schema, bytes, parse, url, type);
   const checking = checkingBytes(schema, bytes);
   const workBytes = checking + handOverBytes(schema, bytes, checking);
   const tooMuch = memoryGate.tooLarge(checking);
@@ -75,13 +71,12 @@ export async function withJson<Body>(
   if (tooMuch !== undefined) body = fail(tooMuch);
   else if (bytes.length <= LARGE_BYTES && workBytes <= SLIGHT_BYTES) body = check();
   else body = await memoryGate.run(call.doc.id, call.grant.scope, workBytes, check);
-  const warnings = collected.value ?? [];
   const answer = async (): Promise<Outcome> => {
     const refusal = call.gate();
     if (refusal !== undefined) return fail(refusal);
-    if (body.ok) call.body = body.value;
-    const outcome = body.ok ? await handle(body.value, warnings) : body;
-    return warnings.length === 0 || isWarnedByHandler ? outcome : warned(outcome, warnings);
+    if (!body.ok) return body;
+    call.body = body.value;
+    return await handle(body.value);
   };
   if (rerouter === undefined) {
     account.release(reserved);

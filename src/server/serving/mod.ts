@@ -38,7 +38,13 @@ export { type HookFault, Hooks } from "./hooks.ts";
 export { searchJobs } from "./job-search.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal, Subscribe } from "./long-polls.ts";
-export { type LostReader, type LostReaders, mayHaveLost } from "./lost-records.ts";
+export {
+  hasLost,
+  type LostReader,
+  type LostReaders,
+  mayHaveLost,
+  type ReadStart,
+} from "./lost-records.ts";
 export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES } from "./memory-gate.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { Claim, Permit, Use } from "./permits.ts";

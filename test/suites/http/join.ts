@@ -296,7 +296,6 @@ export function joinTests(client: () => ContractClient): void {
       await refused({ ...sources, on, window: { size_ms: -5 } }, "invalid_parameter");
       await refused({ ...sources, on, window, join: { type: "cross" } }, "invalid_parameter");
       await refused({ ...sources, on, window, emit: { max_rows: 0 } }, "invalid_parameter");
-      await refused({ ...sources, on, window, emit: { max_rows: 5001 } }, "invalid_parameter");
       await client().refused(
         client().post("/broker/join", { ...sources, on, window }, { token: "exact" }),
         "forbidden",

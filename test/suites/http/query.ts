@@ -259,11 +259,14 @@ export function queryTests(client: () => ContractClient): void {
       const rows = { transform: { emit_rows: 5 } };
 
       const avro = await query(
-        { topic: orders, decode: { type: "avro", encoding: "binary", schema } },
+        { topic: orders, decode: { type: "avro", encoding: "binary", schema, on_error: "skip" } },
         rows,
       );
       const text = await query(
-        { topic: orders, decode: { type: "avro", schema_text: JSON.stringify(schema) } },
+        {
+          topic: orders,
+          decode: { type: "avro", schema_text: JSON.stringify(schema), on_error: "skip" },
+        },
         rows,
       );
       const binary = await query(
@@ -330,7 +333,7 @@ export function queryTests(client: () => ContractClient): void {
         stats: { rows: 20_000 },
       });
       expect(read).toHaveLength(20_002);
-      await client().refused(client().post("/broker/query", request), "invalid_parameter");
+      expect((await client().post("/broker/query", request)).json.rows).toHaveLength(20_000);
       const broken = await client().post(
         "/broker/query",
         { source: { topic, decode: { type: "avro", schema: "int", on_error: "fail" } } },
@@ -437,7 +440,7 @@ export function queryTests(client: () => ContractClient): void {
       await refused({ source: { topic, partition: 1 } }, "partition_not_found");
       for (const limit of [-1, 1.5, "some"])
         await refused({ source: { topic, limit } }, "invalid_parameter");
-      for (const emit_rows of [-1, 5001, "1"])
+      for (const emit_rows of [-1, 10_000_001, "1"])
         await refused({ source, transform: { emit_rows } }, "invalid_parameter");
       for (const filter of [
         [{ field: "a", op: "like", value: 1 }],

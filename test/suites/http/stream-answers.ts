@@ -139,25 +139,7 @@ export function streamAnswerTests(client: () => ContractClient): void {
       expect(after.source.next_offset).toEqual([3, 1, 1]);
     });
 
-    test("say when they read only the usual number of records", async () => {
-      const topic = await client().topic(1);
-      const body = Array.from({ length: 300 }, (_, n) => `{"n":${n}}`).join("\n");
-      await client().post(`/broker/topics/${topic}/produce-ndjson?partition=0`, body);
-
-      const page = await query(topic, { aggregate: {} });
-      const all = await query(topic, { aggregate: {} }, { limit: "all" });
-      const rows = await query(topic, { transform: { emit_rows: 10 } });
-
-      expect(page.aggregates[0].count).toBe(200);
-      expect(page.stats).toMatchObject({
-        covers: "page",
-        warnings: ["Only 200 records were read: set source.limit to read more, or all"],
-      });
-      expect([all.aggregates[0].count, all.stats.warnings]).toEqual([300, undefined]);
-      expect(rows.stats.warnings).toBeUndefined();
-    });
-
-    test("refuse members that they do not know with strict=1", async () => {
+    test("refuse members that they do not know", async () => {
       const topic = await filled('{"id":1}', '{"id":2}');
       const source = { topic };
       for (const [path, body, parameter] of [
@@ -171,7 +153,7 @@ export function streamAnswerTests(client: () => ContractClient): void {
         ["join", { left: source, right: source, on: {}, type: "left" }, "type"],
       ] as const) {
         const refused = await client().refused(
-          client().post(`/broker/${path}?strict=1`, body),
+          client().post(`/broker/${path}`, body),
           "invalid_parameter",
         );
         expect(refused).toMatchObject({

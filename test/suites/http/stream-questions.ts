@@ -63,7 +63,7 @@ export function streamQuestionTests(client: () => ContractClient): void {
       expect(await rows([{ field: "n", desc: true }], 2)).toEqual(["x", 10]);
       expect(await rows([{ field: "n" }], 5)).toEqual([2, 7, 10, "x", null]);
       expect(await rows([{ field: "$offset", desc: true }], 1)).toEqual([7]);
-      await refused(topic, { transform: { order_by: [{ field: "n" }] } });
+      await refused(topic, { transform: { order_by: [{ field: "n" }], emit_rows: 0 } });
     });
 
     test("filter, group and return keys, offsets, times and headers of records", async () => {
@@ -274,7 +274,7 @@ export function streamQuestionTests(client: () => ContractClient): void {
       query(
         topic,
         { transform: { emit_rows: 9 } },
-        { decode: { encoding: "confluent", ...decode } },
+        { decode: { encoding: "confluent", on_error: "skip", ...decode } },
       );
 
     const schemas = { 7: first, 300: JSON.stringify(second) };

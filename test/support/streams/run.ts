@@ -1,5 +1,6 @@
 // Runs queries and joins over records in memory, like the HTTP routes do over the log.
 
+import { JOIN_SIZES } from "../../../src/query/operators/join.ts";
 import {
   compileJoin,
   compileQuery,
@@ -78,41 +79,75 @@ export function joinSpec(
     dedupe: "none",
     left_fields: [],
     right_fields: [],
-    max_rows: 5000,
+    max_rows: undefined,
     missing_as: "null",
     ...spec,
   };
 }
 
-/** Runs a join over records in the order of their append times, the left side first on a tie. Throws if the join is refused. */
+/**
+ * One side of a join over records in memory, in the order in which a query process would read them.
+ * A record has its `partition`, `offset` and `timeMs`, and the objects that it decodes to as `values`.
+ */
+export function joinInput(records, ranges) {
+  const parts = ranges.map(({ from, ...range }, partition) => ({
+    ...range,
+    partition,
+    position: from,
+    get isAtEnd() {
+      return this.position >= this.to;
+    },
+  }));
+  const left = records.filter(({ partition, offset }) => {
+    const part = parts[partition];
+    return part !== undefined && offset >= part.position && offset < part.to;
+  });
+  let at = 0;
+  return {
+    parts,
+    isWhole: false,
+    next: () => left[at],
+    read(take) {
+      const { values, partition, offset, timeMs } = left[at++];
+      for (const value of values) take({ ...recordOf(value, timeMs, offset), partition });
+      parts[partition].position = offset + 1;
+    },
+  };
+}
+
+/** Runs a join, or a page of it, over two inputs. Throws if the join is refused. */
+export function runJoinOver(spec, inputs, { limits = WIDE, page, sizes = JOIN_SIZES, onRow } = {}) {
+  const plan = compileJoin(spec);
+  if (!plan.ok) throw plan.error;
+  const rows = [];
+  const row = (one) => {
+    rows.push(one);
+    onRow?.(run);
+  };
+  const output = { isFull: false, row };
+  const run = new JoinRun(plan.value, limits, inputs, output, page, sizes);
+  const refusal = run.run();
+  if (refusal !== undefined) throw refusal;
+  return { rows, run };
+}
+
+/** Runs a join over two lists of records. */
 export function runJoin(
   spec: Parameters<typeof compileJoin>[0],
   left: readonly TimedRecord[],
   right: readonly TimedRecord[],
   limits = WIDE,
 ) {
-  const plan = compileJoin(spec);
-  if (!plan.ok) throw plan.error;
-  const run = new JoinRun(plan.value, limits);
-  for (let l = 0, r = 0; l < left.length || r < right.length; ) {
-    const [a, b] = [left[l], right[r]];
-    const isLeft = a !== undefined && (b === undefined || a.appendMs <= b.appendMs);
-    const side = isLeft ? "left" : "right";
-    const { record, appendMs, partition = 0 } = (isLeft ? a : b)!;
-    const refusal = run.take(side, {
-      ...recordOf(record, appendMs, isLeft ? l++ : r++),
+  const inputOf = (list) => {
+    const records = list.map(({ record, appendMs, partition = 0 }, offset) => ({
+      values: [record],
+      timeMs: appendMs,
       partition,
-    });
-    if (refusal !== undefined) throw refusal;
-  }
-  const pairs = run.pairs();
-  const rows = [];
-  for (;;) {
-    const { done, value } = pairs.next();
-    if (done === true) {
-      if (value !== undefined) throw value;
-      return { rows, run };
-    }
-    if (value !== undefined) rows.push(value);
-  }
+      offset,
+    }));
+    const partitions = 1 + Math.max(0, ...records.map(({ partition }) => partition));
+    const ranges = Array.from({ length: partitions }, () => ({ from: 0, to: list.length }));
+    return joinInput(records, ranges);
+  };
+  return runJoinOver(spec, { left: inputOf(left), right: inputOf(right) }, { limits });
 }

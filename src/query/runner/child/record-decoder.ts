@@ -1,4 +1,4 @@
-// Decodes the records of one topic for a query. Records that cannot be decoded are counted, or fail the query if its request says so.
+// Decodes the records of one topic for a query. Records that cannot be decoded are counted, or fail the query.
 
 import { refuse } from "../../../base/model/errors.ts";
 import { originTopicAt } from "../../../base/model/origin-topic.ts";
@@ -42,13 +42,22 @@ export interface SkippedRecords {
   readonly undecoded_keys?: number;
 }
 
+/** Which records fail a request if they cannot be decoded: all, those that a registry's frame gives a schema, or none. */
+type FailureRule = "all" | "framed" | "none";
+
+function failureRuleOf({ type, on_error: onError }: Decoding, trustsSchemas: boolean): FailureRule {
+  if (onError !== undefined) return onError === "fail" ? "all" : "none";
+  if (!trustsSchemas || type === "json") return "none";
+  return type === "registry" ? "framed" : "all";
+}
+
 /** Decodes the records of a query, and counts those that cannot be decoded. */
 export class RecordDecoder {
   readonly #decoder: Decoder;
   /** Set if framed keys and values are decoded by their registry. `#decoder` then gets only the other values. */
   readonly registry: RegistryDecoder | undefined;
   readonly #topic: string;
-  readonly #failsOnError: boolean;
+  readonly #fails: FailureRule;
   /** Statistics of the records that the query could not decode. */
   failures: SkippedRecords = { skipped: 0 };
   /** What a reader should know about the fields of the decoded values, by their names. */
@@ -62,26 +71,30 @@ export class RecordDecoder {
     decoder: Decoder,
     registry: RegistryDecoder | undefined,
     topic: string,
-    failsOnError: boolean,
+    fails: FailureRule,
   ) {
     this.#decoder = decoder;
     this.registry = registry;
     this.#topic = topic;
-    this.#failsOnError = failsOnError;
+    this.#fails = fails;
   }
 
-  /** @param parameter Name of the parameter with the decoding options, for error messages. */
+  /**
+   * @param parameter Name of the parameter with the decoding options, for error messages.
+   * @param trustsSchemas Whether a record that does not fit its schema is an error by default.
+   */
   static async open(
     node: NodeChannel,
     decode: Decoding,
     topic: string,
     parameter: string,
+    trustsSchemas = false,
   ): Promise<RecordDecoder> {
     known ??= new (await loadDecoders()).Decoders(inflate);
     const decoder = accepted(known.get(decode, parameter));
     const registry =
       decode.type === "registry" ? await openRegistry(node, topic, decode.context) : undefined;
-    return new RecordDecoder(decoder, registry, topic, decode.on_error === "fail");
+    return new RecordDecoder(decoder, registry, topic, failureRuleOf(decode, trustsSchemas));
   }
 
   /** Decodes a record, and passes the fields of each object in it to `take`. @param takeOther Takes a framed value that is no object. */
@@ -106,11 +119,11 @@ export class RecordDecoder {
     this.#noteAll((this.#schema ?? this.#decoder).caveats);
     if (cause === undefined) return;
     const reason = cause.slice(0, REASON_CHARS_MAX);
-    if (this.#failsOnError)
+    if (this.#fails === "all" || (this.#fails === "framed" && typeof framed === "string"))
       throw new Refused(
         refuse(
           "undecodable_record",
-          `Record ${offset} of partition ${partition} of ${this.#topic} cannot be decoded: ${reason}`,
+          `Record ${offset} of partition ${partition} of ${this.#topic} cannot be decoded: ${reason}. "on_error":"skip" in decode leaves such records out`,
           { offset, partition },
         ),
       );

@@ -40,6 +40,8 @@ export class PartitionFeed implements StreamRecord {
   isParked = false;
   /** The partition's first offset that the query has not consumed. */
   position: number;
+  /** See `JoinInput`. */
+  hasHidden = false;
   readonly #endOffset: number;
   /** How many bytes of this partition's records one fetch from the node requests. */
   readonly readBytes: number;
@@ -51,7 +53,6 @@ export class PartitionFeed implements StreamRecord {
   /** The second of two record buffers, with records fetched earlier. It can be reused once the query has consumed all of them. */
   #earlier: Uint8Array<ArrayBuffer> = NOTHING;
   #slices: RecordSlice[] = [];
-  #hasEnded = false;
   /** Whether the next records fetched for this partition of the query must stay in memory even if they exceed its buffer limit. */
   #mustKeep: boolean;
   readonly #isAlone: boolean;
@@ -116,7 +117,7 @@ export class PartitionFeed implements StreamRecord {
       if (slice === undefined) {
         // Drop an oversized buffer: one large record must not keep its memory until the query ends.
         if (this.#buffer.length > this.#keptBytesMax) this.#buffer = NOTHING;
-        return this.#hasEnded || this.position >= this.#endOffset ? "end" : "fill";
+        return this.position >= this.#endOffset ? "end" : "fill";
       }
       while (this.cursor.next()) {
         if (this.cursor.offset < this.position) continue;
@@ -126,6 +127,7 @@ export class PartitionFeed implements StreamRecord {
           return "end";
         }
         this.offset = this.cursor.offset;
+        this.position = this.offset;
         this.timeMs = this.cursor.timestampMs;
         this.hasRecord = true;
         return "record";
@@ -192,7 +194,8 @@ export class PartitionFeed implements StreamRecord {
     if (isKept && this.#buffer.length < size)
       this.#buffer = new Uint8Array(Math.max(size, this.#keptBytesMax));
     this.#slices = isKept ? slices.map((slice) => this.#copied(slice)) : [...slices];
-    if (this.#slices.length === 0) this.#hasEnded = true;
+    // The remaining records have been deleted.
+    if (this.#slices.length === 0) this.position = Math.max(this.position, this.#endOffset);
     this.#enter();
     if (!isKept) this.#park();
   }
@@ -237,7 +240,7 @@ export class RecordFeed {
   constructor(
     node: NodeChannel,
     source: number,
-    { ranges, recordsMax = limits.STREAM_RECORDS_DEFAULT }: StreamSource,
+    { ranges, recordsMax = Infinity }: Pick<StreamSource, "ranges" | "recordsMax">,
   ) {
     this.#node = node;
     this.#source = source;
@@ -308,6 +311,7 @@ export class RecordFeed {
       if (isLater(this.#known[middle] as PartitionFeed)) low = middle + 1;
       else high = middle;
     }
-    this.#known.splice(low, 0, part);
+    if (low === this.#known.length) this.#known.push(part);
+    else this.#known.splice(low, 0, part);
   }
 }

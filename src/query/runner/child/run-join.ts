@@ -1,16 +1,24 @@
 // Runs a join: combines the records of two topics by key and time.
 
+import { fullGC, heapSize } from "bun:jsc";
+import { limits } from "../../../base/config/mod.ts";
 import { writeJson } from "../../../base/lib/json.ts";
-import type { Refusal } from "../../../base/model/errors.ts";
-import { compileJoin, type Fields, JoinRun, type Value } from "../../operators/mod.ts";
-import type { StreamRequest, StreamSource } from "../stream-request.ts";
+import { refuse } from "../../../base/model/errors.ts";
+import {
+  compileJoin,
+  JoinRun,
+  type JoinSpec,
+  limitExceeded,
+  type Value,
+} from "../../operators/mod.ts";
+import { type CursorSide, savedIn, writeCursor } from "../join-cursor.ts";
+import type { PageRequest, StreamRequest, StreamSource } from "../stream-request.ts";
 import type { NodeChannel } from "./node-channel.ts";
-import type { PartitionFeed } from "./record-feed.ts";
-import { accepted, throwIf } from "./refused.ts";
+import { accepted, Refused, throwIf } from "./refused.ts";
 import { ReplyWriter } from "./reply-writer.ts";
 import { STREAM_LIMITS } from "./run-query.ts";
 import { detailsIn, StreamInput } from "./stream-input.ts";
-import { LineOutput, ObjectOutput, type StreamOutput } from "./stream-output.ts";
+import { LineOutput, ObjectOutput } from "./stream-output.ts";
 
 interface Inputs {
   readonly left: StreamInput;
@@ -23,95 +31,117 @@ export async function runJoin(
   { isLines, sources: [left, right] }: StreamRequest,
   body: Uint8Array,
 ): Promise<void> {
-  const { spec, decode, warnings } = detailsIn<Parameters<typeof compileJoin>[0]>(body);
+  const { spec, decode, page } = detailsIn<JoinSpec>(body);
   const plan = accepted(compileJoin(spec));
   const inputs = {
     left: await StreamInput.open(node, 0, left as StreamSource, decode[0], "left"),
     right: await StreamInput.open(node, 1, right as StreamSource, decode[1], "right"),
   };
   const reply = new ReplyWriter(node);
-  const output = isLines ? new LineOutput(reply) : new ObjectOutput(reply, false);
-  const join = new JoinRun(plan, STREAM_LIMITS);
-  collect(inputs, join);
-  writePairs(join, output);
-  const caveats = new Set([...inputs.left.caveatsFor(spec), ...inputs.right.caveatsFor(spec)]);
-  output.end(tailOf(inputs, join, spec.dedupe === "once", [...warnings, ...caveats]));
+  const output = isLines
+    ? new LineOutput(reply)
+    : new ObjectOutput(reply, "join", page !== undefined);
+  const rows = {
+    get isFull(): boolean {
+      return output.isFull;
+    },
+    row: (row: Value): void => output.row(writeJson(row)),
+    swept: collector(),
+  };
+  const join = new JoinRun(plan, STREAM_LIMITS, inputs, rows, page && pageOf(page));
+  throwIf(inputs.right.explain(inputs.left.explain(join.run())));
+  output.end(writeJson(tailOf(inputs, join, spec, page)).slice(1, -1));
   reply.end();
 }
 
-/** Feeds the records of both topics to a join, in the order of their append times. For equal times the left record comes first. */
-function collect(inputs: Inputs, join: JoinRun): void {
-  let record: PartitionFeed | undefined;
-  let side: keyof Inputs = "left";
-  let refusal: Refusal | undefined;
-  const take = (fields: Fields): void => {
-    if (record === undefined) return;
-    record.value = fields;
-    refusal ??= join.take(side, record);
+/** The fewest bytes by which the heap grows between two collections. */
+const GARBAGE_BYTES = 8 << 20;
+
+/** The records of a window outlive the young generation, and the engine would let several windows of them pile up. */
+function collector(): () => void {
+  let dueBytes = 3 * GARBAGE_BYTES;
+  return () => {
+    if (heapSize() < dueBytes) return;
+    fullGC();
+    dueBytes = heapSize() + Math.max(GARBAGE_BYTES, heapSize() / 2);
   };
-  for (;;) {
-    const left = inputs.left.feed.next();
-    const right = inputs.right.feed.next();
-    const isLeft = left !== undefined && (right === undefined || left.timeMs <= right.timeMs);
-    side = isLeft ? "left" : "right";
-    record = isLeft ? left : right;
-    if (record === undefined) return;
-    inputs[side].decode(record, take);
-    throwIf(refusal);
-    inputs[side].feed.consume(record);
-  }
 }
 
-function writePairs(join: JoinRun, output: StreamOutput): void {
-  const pairs = join.pairs();
-  for (;;) {
-    const { done, value } = pairs.next();
-    if (done === true) {
-      throwIf(value);
-      return;
-    }
-    if (value !== undefined) output.row(writeJson(value));
-    if (output.isFull) join.shut();
-  }
+/** A side without a limit has that of the other. */
+const pageOf = ({ state, limits: [left, right], sharesClock }: PageRequest) => ({
+  saved: state === undefined ? undefined : savedIn(state),
+  limits: { left: left ?? right ?? Infinity, right: right ?? left ?? Infinity },
+  sharesClock,
+});
+
+/** The fields that follow the rows in the reply to a join. */
+function tailOf(inputs: Inputs, join: JoinRun, spec: JoinSpec, page?: PageRequest): Value {
+  const { left, right } = inputs;
+  const isOpen = page !== undefined && !join.isComplete;
+  const nextOf = (name: keyof Inputs) =>
+    isOpen ? inputs[name].shown(join[name].openFrom) : inputs[name].nextOffset;
+  const statsOf = (name: keyof Inputs) => {
+    const { scanned, matched, late, withoutKey, withoutTime } = join[name];
+    const { failures } = inputs[name];
+    return { scanned, matched, late, no_key: withoutKey, without_time: withoutTime, ...failures };
+  };
+  const caveats = new Set([...left.caveatsFor(spec), ...right.caveatsFor(spec)]);
+  const warnings = [...caveats, ...join.warnings];
+  return {
+    next_offsets: { left: nextOf("left"), right: nextOf("right") },
+    ...(page && { cursor: cursorOf(inputs, join, page) }),
+    stats: {
+      left_scanned: join.left.scanned,
+      right_scanned: join.right.scanned,
+      rows: join.rows,
+      watermark_ms: join.watermarkMs ?? null,
+      outer_left: join.outerLeft,
+      outer_right: join.outerRight,
+      dedupe_once: spec.dedupe === "once",
+      late: join.left.late + join.right.late,
+      skipped: left.failures.skipped + right.failures.skipped,
+      no_key: join.left.withoutKey + join.right.withoutKey,
+      without_time: join.left.withoutTime + join.right.withoutTime,
+      rows_left_out: join.rowsLeftOut,
+      covers: !isOpen && left.covers === "all" && right.covers === "all" ? "all" : "page",
+      left: statsOf("left"),
+      right: statsOf("right"),
+      ...(warnings.length > 0 && { warnings }),
+    },
+  };
 }
 
-/** The JSON fields that follow the rows in the reply to a join. */
-function tailOf(
-  { left, right }: Inputs,
-  join: JoinRun,
-  isOnce: boolean,
-  given: readonly string[],
-): string {
-  const next: Value = { left: left.nextOffset, right: right.nextOffset };
-  const side = (
-    { feed, failures }: StreamInput,
-    { matched, late, withoutKey, withoutTime }: JoinRun["left"],
-  ) => ({
-    scanned: feed.consumed,
-    matched,
-    late,
-    no_key: withoutKey,
-    without_time: withoutTime,
-    ...failures,
-  });
-  const warnings = [...given, ...join.warnings, ...left.warnings, ...right.warnings];
-  const stats: Value = {
-    left_scanned: left.feed.consumed,
-    right_scanned: right.feed.consumed,
-    rows: join.rows,
-    watermark_ms: join.watermarkMs ?? null,
-    outer_left: join.outerLeft,
-    outer_right: join.outerRight,
-    dedupe_once: isOnce,
-    late: join.left.late + join.right.late,
-    skipped: left.failures.skipped + right.failures.skipped,
-    no_key: join.left.withoutKey + join.right.withoutKey,
-    without_time: join.left.withoutTime + join.right.withoutTime,
-    rows_left_out: join.rowsLeftOut,
-    covers: left.covers === "all" && right.covers === "all" ? "all" : "page",
-    left: side(left, join.left),
-    right: side(right, join.right),
-    ...(warnings.length > 0 && { warnings }),
+function cursorOf(inputs: Inputs, join: JoinRun, { request, topics, guards }: PageRequest): string {
+  const { from, saved } = join.save();
+  const sideOf = (name: keyof Inputs, i: number): CursorSide => {
+    const [input, guard] = [inputs[name], guards[i]];
+    const records = guard ? checkedCount(input, from[name], guard.records) : undefined;
+    return {
+      topic: topics[i] ?? null,
+      from: [...from[name]],
+      to: input.source.ranges.map(({ to }) => to),
+      ...(!join.isComplete && records !== undefined && { records }),
+    };
   };
-  return `"next_offsets":${writeJson(next)},"stats":${writeJson(stats)}`;
+  const last = join.isLive ? "round" : "none";
+  const next = join.isComplete ? last : "page";
+  const cursor = writeCursor(
+    { request, next, sides: [sideOf("left", 0), sideOf("right", 1)] },
+    next === "none" ? null : saved,
+  );
+  if (cursor.length <= limits.JOIN_CURSOR_BYTES_MAX) return cursor;
+  const advice = "stream all rows as NDJSON without a cursor";
+  throw new Refused(limitExceeded("cursor_bytes", limits.JOIN_CURSOR_BYTES_MAX, advice));
+}
+
+/**
+ * The number of records that a compacted topic has for the next pages. Throws if it has lost any since the page before: what
+ * has replaced them may lie beyond the round, so their partners would seem to have none.
+ */
+function checkedCount(input: StreamInput, from: readonly number[], before?: number): number {
+  const { all, later } = input.count(from);
+  if (all === (before ?? all)) return later;
+  const cause = `Compaction has changed the records of ${input.source.topic} since the page before`;
+  const ways = "Begin again, stream the join as NDJSON, or go on with strict=0";
+  throw new Refused(refuse("invalid_cursor", `${cause}. ${ways}`));
 }

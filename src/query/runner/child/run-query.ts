@@ -2,11 +2,9 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { writeJson } from "../../../base/lib/json.ts";
-import type { Refusal } from "../../../base/model/errors.ts";
-import { compileQuery, type Fields, QueryRun, type Value } from "../../operators/mod.ts";
+import { compileQuery, QueryRun, type StreamRecord, type Value } from "../../operators/mod.ts";
 import type { StreamRequest, StreamSource } from "../stream-request.ts";
 import type { NodeChannel } from "./node-channel.ts";
-import type { PartitionFeed } from "./record-feed.ts";
 import { accepted, throwIf } from "./refused.ts";
 import { ReplyWriter } from "./reply-writer.ts";
 import { detailsIn, StreamInput } from "./stream-input.ts";
@@ -25,37 +23,28 @@ export async function runQuery(
   { isLines, sources: [source] }: StreamRequest,
   body: Uint8Array,
 ): Promise<void> {
-  const { spec, decode, warnings } = detailsIn<Parameters<typeof compileQuery>[0]>(body);
+  const { spec, decode } = detailsIn<Parameters<typeof compileQuery>[0]>(body);
   const plan = accepted(compileQuery(spec));
   const input = await StreamInput.open(node, 0, source as StreamSource, decode[0], "source");
   const reply = new ReplyWriter(node);
-  const output = isLines ? new LineOutput(reply) : new ObjectOutput(reply, true);
   const query = new QueryRun(plan, STREAM_LIMITS, {
     row: (row) => output.row(writeJson(row)),
     aggregate: (row) => output.aggregate(writeJson(row)),
   });
-  scan(input, query, output);
-  for (const _ of query.finish()) if (output.isFull) query.shut();
-  output.end(tailOf(input, query, [...warnings, ...input.caveatsFor(spec)]));
+  const isPage = !query.readsAll;
+  const output: StreamOutput = isLines
+    ? new LineOutput(reply)
+    : new ObjectOutput(reply, "query", isPage);
+  const take = (record: StreamRecord): void => throwIf(query.take(record));
+  while (!query.isFull && !(isPage && output.isFull) && input.next() !== undefined)
+    input.read(take);
+  // Without items, nothing is known of their fields.
+  const hasRecords = spec.unnest === undefined ? input.feed.consumed > 0 : plan.missing.hasRecords;
+  if (input.isWhole && input.feed.isAtEnd && hasRecords)
+    throwIf(input.explain(plan.missing.refusal()));
+  for (const _ of query.finish());
+  output.end(tailOf(input, query, input.caveatsFor(spec)));
   reply.end();
-}
-
-function scan(input: StreamInput, query: QueryRun, output: StreamOutput): void {
-  let record: PartitionFeed | undefined;
-  let refusal: Refusal | undefined;
-  const take = (fields: Fields): void => {
-    if (record === undefined) return;
-    record.value = fields;
-    refusal ??= query.take(record);
-  };
-  while (!query.isFull) {
-    record = input.feed.next();
-    if (record === undefined) return;
-    input.decode(record, take);
-    throwIf(refusal);
-    input.feed.consume(record);
-    if (output.isFull) query.shut();
-  }
 }
 
 /** The JSON fields that follow the rows and aggregates in the reply to a query. */
@@ -70,7 +59,7 @@ function tailOf(input: StreamInput, query: QueryRun, given: readonly string[]): 
     next_offset: input.nextOffset,
     consumed,
   };
-  const warnings = [...given, ...query.warnings, ...(query.readsAll ? input.warnings : [])];
+  const warnings = [...given, ...query.warnings];
   const stats: Value = {
     scanned: consumed,
     matched: query.matched,

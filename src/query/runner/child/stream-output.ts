@@ -2,6 +2,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { limitExceeded } from "../../operators/mod.ts";
+import type { StreamRequest } from "../stream-request.ts";
 import { Refused } from "./refused.ts";
 import type { ReplyWriter } from "./reply-writer.ts";
 
@@ -10,7 +11,7 @@ const AGGREGATE_CHARS_MAX = 4 * limits.STREAM_REPLY_BYTES_MAX;
 
 /** Receives the rows and aggregates of a query's reply as JSON text. */
 export interface StreamOutput {
-  /** Whether the reply to the query is so large that no more rows should be added. */
+  /** Whether the reply to the query is so large that its page should end. */
   readonly isFull: boolean;
   row(json: string): void;
   aggregate(json: string): void;
@@ -45,13 +46,16 @@ export class ObjectOutput implements StreamOutput {
   readonly #reply: ReplyWriter;
   readonly #rows: string[] = [];
   readonly #aggregates: string[] = [];
-  readonly #hasAggregates: boolean;
+  readonly #kind: StreamRequest["kind"];
+  readonly #isPage: boolean;
   #rowChars = 0;
   #aggregateChars = 0;
 
-  constructor(reply: ReplyWriter, hasAggregates: boolean) {
+  /** @param isPage Whether the rows may end when the reply is full, because another request can go on from there. */
+  constructor(reply: ReplyWriter, kind: StreamRequest["kind"], isPage: boolean) {
     this.#reply = reply;
-    this.#hasAggregates = hasAggregates;
+    this.#kind = kind;
+    this.#isPage = isPage;
   }
 
   get isFull(): boolean {
@@ -59,6 +63,7 @@ export class ObjectOutput implements StreamOutput {
   }
 
   row(json: string): void {
+    if (this.isFull && !this.#isPage) throw this.#tooLarge(limits.STREAM_REPLY_BYTES_MAX);
     this.#rows.push(json);
     this.#rowChars += json.length;
   }
@@ -67,14 +72,19 @@ export class ObjectOutput implements StreamOutput {
     this.#aggregates.push(json);
     this.#aggregateChars += json.length;
     // Fail a query whose aggregates are too large: a page of rows may end early, but an incomplete list of aggregates would be wrong.
-    if (this.#aggregateChars > AGGREGATE_CHARS_MAX)
-      throw new Refused(limitExceeded("reply_bytes", AGGREGATE_CHARS_MAX));
+    if (this.#aggregateChars > AGGREGATE_CHARS_MAX) throw this.#tooLarge(AGGREGATE_CHARS_MAX);
+  }
+
+  #tooLarge(max: number): Refused {
+    const pages = this.#kind === "join" ? `, or get them in pages with "cursor":"start"` : "";
+    const advice = `stream all rows as NDJSON with Accept: application/x-ndjson${pages}`;
+    return new Refused(limitExceeded("reply_bytes", max, advice));
   }
 
   end(tail: string): void {
     this.#reply.write('{"ok":true,"rows":[');
     this.#list(this.#rows);
-    if (this.#hasAggregates) {
+    if (this.#kind === "query") {
       this.#reply.write('],"aggregates":[');
       this.#list(this.#aggregates);
     }

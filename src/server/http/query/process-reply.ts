@@ -47,6 +47,8 @@ export interface ProcessRequest
     Partial<Pick<QueryHost, "tables">> {
   /** Returns the topic of the SQL table or query source with this index. */
   readonly topicOf?: (source: number) => PinnedTopic | undefined;
+  /** Set if retention has overtaken the reading of a source at this offset. */
+  readonly lossAt?: (source: number, partition: number, offset: number) => Refusal | undefined;
 }
 
 /** The options for running one request in a query process. */
@@ -114,7 +116,7 @@ async function answer(
   }
   const gate = readGate(services) ?? (consistency ? undefined : services.broker.staleGate());
   if (gate !== undefined) return reply.fail(gate);
-  const opened = await open();
+  const opened = await outcomeOf(Promise.try(open)).then((one) => (one.ok ? one.value : one));
   if (!opened.ok) return reply.fail(opened.error);
   const send: QueryHost["send"] = (piece, coverage) => reply.send(piece, headersOf(coverage));
   const ending = await run(services, call, { ...opened.value, timeMsMax, send });
@@ -127,7 +129,7 @@ function run(
   { request: { signal }, grant }: Call,
   work: ProcessRequest & Pick<Query, "timeMsMax"> & Pick<QueryHost, "send">,
 ): ReturnType<HttpServices["queries"]["run"]> {
-  const { topicOf, tables = noTables, send, ...query } = work;
+  const { topicOf, lossAt, tables = noTables, send, ...query } = work;
   let schemas: PinnedTopic | undefined;
   const host: QueryHost = {
     // A refusal, unlike an error, keeps the process, and reaches a client that already has a part of the reply.
@@ -141,8 +143,12 @@ function run(
     records: async (wanted, into) => {
       const topic = wanted.source === SCHEMAS_SOURCE ? schemas : topicOf?.(wanted.source);
       if (topic === undefined) return undefined;
-      const read = await outcomeOf(readChunk(services, topic, wanted, { into, put: putSlice }));
-      return read.ok ? undefined : read.error;
+      const read = await outcomeOf(
+        readChunk(services, topic, wanted, { into, put: putSlice }).then(() =>
+          lossAt?.(wanted.source, wanted.partition, wanted.offset),
+        ),
+      );
+      return read.ok ? read.value : read.error;
     },
     send,
   };

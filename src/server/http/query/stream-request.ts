@@ -1,37 +1,37 @@
 // Builds the requests of queries and joins for the processes that run them.
 
-import { limits } from "../../../base/config/mod.ts";
 import { type Json, writeExactJson } from "../../../base/lib/json.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { ReplyForm, StreamDetails } from "../../../query/runner/mod.ts";
 import type { SourceRequest } from "../schemas/stream-source.ts";
+import type { HttpServices } from "../services.ts";
 import type { ProcessRequest } from "./process-reply.ts";
 import type { OpenSource } from "./stream-source.ts";
 
-/** Returns a refusal if a query asks for more rows than a JSON reply may have; otherwise undefined. */
-export const tooManyRows = (form: ReplyForm, parameter: string, rows = 0): Refusal | undefined =>
-  form === "lines" || rows <= limits.STREAM_ROWS_MAX
-    ? undefined
-    : invalidParameter(
-        parameter,
-        rows,
-        `must be at most ${limits.STREAM_ROWS_MAX}, or the request must accept application/x-ndjson`,
-      );
+/** What the URL and the headers of a query or join say. */
+export interface StreamOptions {
+  readonly form: ReplyForm;
+  /** Whether to go on without records that retention has deleted. */
+  readonly acceptsLoss: boolean;
+}
 
-/** Builds the request for a query process. `spec` is the query or join without its sources. */
+/** Builds the request for a query process, unless a start has lost records. `spec` is the query or join without its sources. */
 export function streamRequest(
+  { lostReaders }: HttpServices,
   kind: "query" | "join",
   form: ReplyForm,
-  { spec, warnings }: Omit<StreamDetails<unknown>, "decode">,
+  details: Omit<StreamDetails<unknown>, "decode">,
   requests: readonly SourceRequest[],
   opened: readonly OpenSource[],
-): ProcessRequest {
+): Result<ProcessRequest, Refusal> {
+  const lost = opened.find((one) => one.lost !== undefined)?.lost;
+  if (lost !== undefined) return fail(lostReaders.refuse(lost.start, lost.startOffset));
   const decode = requests.map((request) => request.decode ?? null);
-  const details = { spec, decode, warnings } as StreamDetails;
-  return {
+  return succeed({
     request: { kind, isLines: form === "lines", sources: opened.map(({ source }) => source) },
-    details: writeExactJson(details as unknown as Json),
+    details: writeExactJson({ ...details, decode } as unknown as Json),
     topicOf: (source) => opened[source]?.topic,
-  };
+    lossAt: (source, partition, offset) => opened[source]?.lossAt(partition, offset),
+  });
 }

@@ -1,35 +1,98 @@
-// Finds the records of a query or of one side of a join: topic, partitions and first offsets.
+// Finds the records of a query or of the sides of a join: topics, partitions and ranges of offsets.
 
-import { limits } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
-import type { StreamSource } from "../../../query/runner/mod.ts";
-import { findReadable, type PinnedTopic, partitionsOf, sinceOf } from "../../serving/mod.ts";
+import type { CursorSide, StreamSource } from "../../../query/runner/mod.ts";
+import {
+  findReadable,
+  hasLost,
+  mayHaveLost,
+  type PinnedTopic,
+  partitionsOf,
+  type ReadStart,
+  sinceOf,
+} from "../../serving/mod.ts";
 import type { Call } from "../route.ts";
 import type { SourceRequest } from "../schemas/stream-source.ts";
 import type { HttpServices } from "../services.ts";
+
+/** What a query, or one side of a join, is to read. */
+export interface WantedSource {
+  /** Name of the request parameter, for error messages. */
+  readonly name: string;
+  readonly request: SourceRequest;
+  /** Set if a cursor says where to start, and perhaps where to end. */
+  readonly resumed?: Pick<CursorSide, "from"> & Partial<Pick<CursorSide, "to">>;
+}
 
 /** The resolved input of a query or join. `topic` is undefined when the topic does not exist yet. */
 export interface OpenSource {
   readonly topic: PinnedTopic | undefined;
   readonly source: StreamSource;
+  /** The first start that retention has passed. */
+  readonly lost: Loss | undefined;
+  /** Set if retention has overtaken the request, which reads at this offset. */
+  lossAt(partition: number, offset: number): Refusal | undefined;
 }
 
-/** Resolves the topic and offsets that a query reads. @param name Name of the request parameter, for error messages. */
-export async function openSource(
+interface Loss {
+  readonly start: ReadStart;
+  readonly startOffset: number;
+}
+
+interface FoundSource extends WantedSource {
+  readonly topic: PinnedTopic | undefined;
+  readonly partitions: readonly number[];
+  readonly starts: number | readonly number[] | undefined;
+}
+
+/** Resolves the topics and offsets that a request reads. All sources end at the same moment. */
+export async function openSources(
   services: HttpServices,
   call: Call,
-  request: SourceRequest,
-  name: string,
-): Promise<Result<OpenSource, Refusal>> {
-  const { partition = "*", offset, group } = request;
-  const first = partition === "*" ? 0 : partition;
-  const found = findReadable(services, call.grant, request.topic, first);
+  wanted: readonly WantedSource[],
+  acceptsLoss: boolean,
+): Promise<Result<readonly OpenSource[], Refusal>> {
+  const found: FoundSource[] = [];
+  for (const one of wanted) {
+    const source = await findSource(services, call, one);
+    if (!source.ok) return source;
+    found.push(source.value);
+  }
+  const open = () => found.map((one) => openSource(services, one, acceptsLoss));
+  const lossOf = (all: readonly OpenSource[]) => all.find(({ lost }) => lost !== undefined)?.lost;
+  let opened = open();
+  if (lossOf(opened)?.start.group !== undefined) {
+    // A follower may not know yet that a group was moved past its loss.
+    const confirmed = await services.broker.readBarrier(services.config.writeTimeoutMs);
+    if (!confirmed.ok) return confirmed;
+    opened = open();
+  }
+  return succeed(opened);
+}
+
+async function findSource(
+  services: HttpServices,
+  call: Call,
+  wanted: WantedSource,
+): Promise<Result<FoundSource, Refusal>> {
+  const { name, request, resumed } = wanted;
+  const { partition = "*", offset } = request;
+  const found = findReadable(
+    services,
+    call.grant,
+    request.topic,
+    partition === "*" ? 0 : partition,
+  );
   if (!found.ok) return found;
   const topic = found.value;
   const partitions =
     topic === undefined ? [] : partitionsOf(topic, partition === "*" ? undefined : partition);
+  if (resumed !== undefined) {
+    const known = partitions.slice(0, resumed.to?.length);
+    return succeed({ ...wanted, topic, partitions: known, starts: undefined });
+  }
   // Fewer offsets than partitions are allowed: the topic may have gained partitions since an earlier reply returned the offsets.
   if (topic !== undefined && Array.isArray(offset) && offset.length > partitions.length)
     return fail(
@@ -49,23 +112,55 @@ export async function openSource(
     topic === undefined || since.value === undefined
       ? offset
       : await topic.offsetsSince(partitions, since.value);
-  const ranges = partitions.map((number, i) => {
-    const { startOffset = 0, nextOffset = 0 } = topic?.partition(number) ?? {};
-    const asked = offsetAt(starts, i) ?? committedEnd(topic, number, group) ?? 0;
-    return { partition: number, from: Math.max(asked, startOffset), to: nextOffset };
+  return succeed({ ...wanted, topic, partitions, starts });
+}
+
+function openSource(
+  { lostReaders }: HttpServices,
+  { request, resumed, topic, partitions, starts }: FoundSource,
+  acceptsLoss: boolean,
+): OpenSource {
+  const isTimed = request.since !== undefined || request.since_ms !== undefined;
+  const parts = partitions.map((partition, i) => {
+    const pinned = topic as PinnedTopic;
+    const { startOffset, nextOffset } = pinned.partition(partition);
+    const given = resumed === undefined ? offsetAt(starts, i) : (resumed.from[i] ?? 0);
+    const asked = given ?? committedEnd(pinned, partition, request.group) ?? 0;
+    // Any other start means the oldest record that is left.
+    const isExact = !acceptsLoss && (resumed !== undefined || (asked > 0 && !isTimed));
+    const to = resumed?.to?.[i] ?? nextOffset;
+    const from = Math.max(asked, startOffset);
+    const group = given === undefined ? request.group : undefined;
+    const start = { topicId: pinned.id, partition, offset: asked, group };
+    const isPassed = isExact && asked < Math.min(startOffset, to);
+    const isLost = isPassed && (resumed ? mayHaveLost : hasLost)(pinned.broker, start);
+    const isHidden = pinned.writtenOffset(partition) > to;
+    return { partition, from, to, start, startOffset, isExact, isLost, isHidden };
   });
-  return succeed({
+  const { limit } = request;
+  return {
     topic,
+    lost: parts.find(({ isLost }) => isLost),
+    lossAt: (partition, offset) => {
+      const part = parts[partitions.indexOf(partition)];
+      if (acceptsLoss || topic === undefined || (offset === part?.from && !part.isExact)) return;
+      const start = { topicId: topic.id, partition, offset };
+      const { startOffset } = topic.partition(partition);
+      const isLost = offset < startOffset && mayHaveLost(topic.broker, start);
+      return isLost ? lostReaders.refuse(start, startOffset) : undefined;
+    },
     source: {
       topic: request.topic,
-      ...(group !== undefined && { group }),
+      ...(request.group !== undefined && { group: request.group }),
       ...(request.partition !== undefined && { partition: request.partition }),
-      ranges,
-      ...(request.limit !== undefined && {
-        recordsMax: request.limit === "all" ? limits.STREAM_ALL_RECORDS_MAX : request.limit,
-      }),
+      ranges: parts.map(({ partition, from, to }) => ({ partition, from, to })),
+      ...(typeof limit === "number" && { recordsMax: limit }),
+      isWhole:
+        parts.length === topic?.partitions &&
+        parts.every(({ from, startOffset }) => from === startOffset),
+      hidden: parts.filter(({ isHidden }) => isHidden).map(({ partition }) => partition),
     },
-  });
+  };
 }
 
 /**
@@ -82,11 +177,11 @@ function offsetAt(
 
 /** The offset after the last offset that a consumer group has committed. */
 function committedEnd(
-  topic: PinnedTopic | undefined,
+  topic: PinnedTopic,
   partition: number,
   group: string | undefined,
 ): number | undefined {
   const committed =
-    group === undefined ? undefined : topic?.broker.committedOffset(topic.id, partition, group);
+    group === undefined ? undefined : topic.broker.committedOffset(topic.id, partition, group);
   return committed === undefined ? undefined : committed + 1;
 }

@@ -1,23 +1,6 @@
 // Warnings in replies: what the node accepted although the client may have meant something else.
 
-import * as v from "valibot";
-import { type Result, succeed } from "../../../base/lib/result.ts";
-import type { Refusal } from "../../../base/model/errors.ts";
-import { checkQuery } from "../schemas/check.ts";
-import { flag } from "../schemas/parameters.ts";
 import { isStreamed } from "./streamed-reply.ts";
-
-/** The URL parameter of queries and joins, which accept unknown members in their JSON body. */
-export const StrictQuery = v.object({
-  strict: flag("`1` refuses unknown members of the body, instead of naming them in `warnings`."),
-});
-
-/** The list that collects the warnings about a body's unknown members; undefined if the request wants them refused. */
-export function warningsFor({ url }: Request): Result<string[] | undefined, Refusal> {
-  if (!url.includes("strict=")) return succeed([]);
-  const query = checkQuery(StrictQuery, url);
-  return query.ok ? succeed(query.value.strict === true ? undefined : []) : query;
-}
 
 /** The member `warnings` as text that continues a JSON object; empty if there are none. */
 export const warningsMember = (warnings: readonly string[] = []): string =>

@@ -3,11 +3,11 @@
 import { limits } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import type { compileJoin } from "../../../query/operators/mod.ts";
-import type { ReplyForm } from "../../../query/runner/mod.ts";
+import type { JoinSpec } from "../../../query/operators/mod.ts";
+import { openPage } from "../query/join-page.ts";
 import type { ProcessRequest } from "../query/process-reply.ts";
-import { streamRequest, tooManyRows } from "../query/stream-request.ts";
-import { openSource } from "../query/stream-source.ts";
+import { type StreamOptions, streamRequest } from "../query/stream-request.ts";
+import { openSources } from "../query/stream-source.ts";
 import type { Call, RouteDoc } from "../route.ts";
 import { JoinReply } from "../schemas/stream-replies.ts";
 import { JoinBody, type JoinRequest, StreamQuery } from "../schemas/streams.ts";
@@ -20,14 +20,13 @@ export const JOIN_DOC: RouteDoc = {
   id: "join",
   summary: "Join records of two topics",
   description:
-    "Joins records with equal keys whose timestamps differ by at most `window.size_ms`. The two topics can have different formats. Records on different pages are not joined. With `Accept: application/x-ndjson` the reply has one line per row, and the last line has the remaining fields.",
+    "Joins records with equal keys whose timestamps differ by at most `window.size_ms`. The two topics can have different formats. It covers both topics, or with a `cursor` returns the same rows in pages. With `Accept: application/x-ndjson` the reply has one line per row, and the last line has the remaining fields.",
   tag: "streams",
   access: "read",
   isLocal: true,
   mayRedirect: true,
   query: StreamQuery,
   body: JoinBody,
-  isLenient: true,
   reply: JoinReply,
   otherForms: ["application/x-ndjson"],
 };
@@ -37,29 +36,35 @@ export async function openJoin(
   services: HttpServices,
   call: Call,
   body: JoinRequest,
-  form: ReplyForm,
-  warnings: readonly string[],
+  { form, acceptsLoss }: StreamOptions,
 ): Promise<Result<ProcessRequest, Refusal>> {
-  const spec = specOf(body);
-  if (!spec.ok) return spec;
-  const refusal = tooManyRows(form, "emit.max_rows", spec.value.max_rows);
-  if (refusal !== undefined) return fail(refusal);
-  const left = await openSource(services, call, body.left, "left");
-  if (!left.ok) return left;
-  const right = await openSource(services, call, body.right, "right");
-  if (!right.ok) return right;
+  const checked = specOf(body);
+  if (!checked.ok) return checked;
+  const spec = checked.value;
   const requests = [body.left, body.right];
-  return succeed(
-    streamRequest("join", form, { spec: spec.value, warnings }, requests, [
-      left.value,
-      right.value,
-    ]),
-  );
+  if (body.cursor !== undefined) {
+    const opened = await openPage(services, call, body, spec, acceptsLoss);
+    if (!opened.ok) return opened;
+    return streamRequest(
+      services,
+      "join",
+      form,
+      { spec, page: opened.value.page },
+      requests,
+      opened.value.sources,
+    );
+  }
+  const wanted = [
+    { name: "left", request: body.left },
+    { name: "right", request: body.right },
+  ];
+  const opened = await openSources(services, call, wanted, acceptsLoss);
+  return opened.ok
+    ? streamRequest(services, "join", form, { spec }, requests, opened.value)
+    : opened;
 }
 
-type Spec = Parameters<typeof compileJoin>[0];
-
-function specOf(body: JoinRequest): Result<Spec, Refusal> {
+function specOf(body: JoinRequest): Result<JoinSpec, Refusal> {
   const { on, window = {}, emit } = body;
   const keys = (one: string | undefined, several: readonly string[] | undefined) =>
     several ?? (one === undefined ? [] : [one]);
@@ -83,7 +88,7 @@ function specOf(body: JoinRequest): Result<Spec, Refusal> {
     keeps_ties: body.left.topic <= body.right.topic,
     left_fields: emit?.left_fields ?? [],
     right_fields: emit?.right_fields ?? [],
-    max_rows: emit?.max_rows ?? limits.JOIN_ROWS_DEFAULT,
+    max_rows: emit?.max_rows,
     missing_as: emit?.missing_as ?? "null",
   });
 }

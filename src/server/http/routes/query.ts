@@ -1,11 +1,10 @@
 // The query route: filters, groups, aggregates and projects the records of a topic, within one HTTP request.
 
-import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import type { Result } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import type { ReplyForm } from "../../../query/runner/mod.ts";
 import type { ProcessRequest } from "../query/process-reply.ts";
-import { streamRequest, tooManyRows } from "../query/stream-request.ts";
-import { openSource } from "../query/stream-source.ts";
+import { type StreamOptions, streamRequest } from "../query/stream-request.ts";
+import { openSources } from "../query/stream-source.ts";
 import type { Call, RouteDoc } from "../route.ts";
 import { QueryReply } from "../schemas/stream-replies.ts";
 import { QueryBody, type QueryRequest, StreamQuery } from "../schemas/streams.ts";
@@ -25,7 +24,6 @@ export const QUERY_DOC: RouteDoc = {
   mayRedirect: true,
   query: StreamQuery,
   body: QueryBody,
-  isLenient: true,
   reply: QueryReply,
   otherForms: ["application/x-ndjson"],
 };
@@ -35,13 +33,11 @@ export async function openQuery(
   services: HttpServices,
   call: Call,
   body: QueryRequest,
-  form: ReplyForm,
-  warnings: readonly string[],
+  { form, acceptsLoss }: StreamOptions,
 ): Promise<Result<ProcessRequest, Refusal>> {
   const { source: request, ...spec } = body;
-  const refusal = tooManyRows(form, "transform.emit_rows", body.transform?.emit_rows);
-  if (refusal !== undefined) return fail(refusal);
-  const opened = await openSource(services, call, request, "source");
-  if (!opened.ok) return opened;
-  return succeed(streamRequest("query", form, { spec, warnings }, [request], [opened.value]));
+  const opened = await openSources(services, call, [{ name: "source", request }], acceptsLoss);
+  return opened.ok
+    ? streamRequest(services, "query", form, { spec }, [request], opened.value)
+    : opened;
 }

@@ -193,7 +193,7 @@ export class ScheduleWriter implements WriteHandler {
       return sent;
     };
     const body: Result<InferOutput<typeof ScheduleBody>, Refusal> = op === "set"
-      ? checkJson(ScheduleBody, bytes, parse, undefined, undefined, type)
+      ? checkJson(ScheduleBody, bytes, parse, undefined, type)
       : succeed({});
     if (!body.ok) return body;
     const path = checkPath(SchedulePath, params);
@@ -201,7 +201,7 @@ export class ScheduleWriter implements WriteHandler {
     const place = { ...path.value, part: 0, guest: grant.guest };
     // Ignoring the field in the URL would fire what was to be skipped.
     if (op === "resume" && (bytes.length > 0 || /[?&]skip_missed\b/.test(url))) {
-      const how = checkJson(ResumeScheduleBody, bytes, undefined, undefined, url, type);
+      const how = checkJson(ResumeScheduleBody, bytes, undefined, url, type);
       return how.ok ? succeed({ op, ...place, skipsMissed: how.value.skip_missed }) : how;
     }
     if (op !== "set") return succeed({ op, ...place });

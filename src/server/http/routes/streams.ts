@@ -5,9 +5,9 @@ import { limits } from "../../../base/config/mod.ts";
 import { parseExactJson } from "../../../base/lib/json.ts";
 import type { Result } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import type { ReplyForm } from "../../../query/runner/mod.ts";
 import { guarded } from "../guarded.ts";
 import { answerByProcess, formOf, type ProcessRequest } from "../query/process-reply.ts";
+import type { StreamOptions } from "../query/stream-request.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { JoinBody, QueryBody, StreamQuery } from "../schemas/streams.ts";
@@ -20,8 +20,7 @@ type Open<Body> = (
   services: HttpServices,
   call: Call,
   body: Body,
-  form: ReplyForm,
-  warnings: readonly string[],
+  options: StreamOptions,
 ) => Promise<Result<ProcessRequest, Refusal>>;
 
 /** Creates the HTTP routes that query a topic or join two topics. */
@@ -41,16 +40,13 @@ const streamRoute = <Body>(
     if (!query.ok) return query;
     const { consistency, timeout_ms: timeMsMax = limits.STREAM_TIME_MS_DEFAULT } = query.value;
     const form = formOf(call.request, ["lines"]);
-    const answer = (body: Body, warnings: readonly string[]): Promise<Outcome> =>
+    const answer = (body: Body): Promise<Outcome> =>
       answerByProcess(services, call, {
         form,
         timeMsMax,
         consistency,
-        open: () => open(services, call, body, form, warnings),
+        open: () => open(services, call, body, { form, acceptsLoss: query.value.strict === false }),
       });
     // Parse the numbers in a query's request body with all their digits, like the numbers in records.
-    return withJson(services, call, schema, answer, {
-      parse: parseExactJson,
-      isWarnedByHandler: true,
-    });
+    return withJson(services, call, schema, answer, { parse: parseExactJson });
   });

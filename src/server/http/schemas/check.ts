@@ -15,11 +15,6 @@ const MISSING_MAX = 20;
 /** Validation of a value with more items than this ends at its first issue: each issue is an object with its whole path. */
 const ALL_ISSUES_ITEMS_MAX = 500;
 
-/** Maximum number of unknown members that a reply names. */
-const WARNINGS_MAX = 20;
-/** A body with more unknown members is refused: each is compared with the known names. */
-const IGNORED_MAX = 10_000;
-
 const nameOf = (issue: v.BaseIssue<unknown>): string =>
   issue.path?.map((item) => cutText(String(item.key))).join(".") ?? "body";
 
@@ -121,7 +116,6 @@ export function checkPath<Schema extends ParameterSchema>(
 /**
  * Validates a JSON request body against a schema, whatever its content type. Checks the limits of that schema before it parses.
  * @param parse Parses the body's text; throws when it is not JSON.
- * @param warnings See `checkParsed`.
  * @param url If given, its parameters count as fields of the body.
  * @param contentType Only its charset counts.
  */
@@ -129,7 +123,6 @@ export function checkJson<Out>(
   schema: v.GenericSchema<unknown, Out>,
   saved: Uint8Array,
   parse: (text: string) => unknown = JSON.parse,
-  warnings?: string[],
   url?: string,
   contentType?: string | null,
 ): Result<Out, Refusal> {
@@ -143,7 +136,7 @@ export function checkJson<Out>(
   const parsed = parseBody(bytes, parse);
   if (parsed.ok && repeated.name !== undefined) return fail(repeatedRefusal(repeated.name));
   const value = url === undefined ? parsed : withUrlFields(schema, parsed, bytes.length === 0, url);
-  return value.ok ? checkParsed(schema, value.value, warnings) : value;
+  return value.ok ? checkParsed(schema, value.value) : value;
 }
 
 /** The refusal of a body that has a member twice. */
@@ -153,24 +146,15 @@ export const repeatedRefusal = (name: string): Refusal =>
 /** The schema for a route that takes no body. Many clients send an empty object with every POST. */
 export const NoBody = v.object({});
 
-/**
- * Validates a parsed request body against a schema.
- * @param warnings Gets a text for each unknown member that does no harm. Without it, every unknown member is refused.
- */
+/** Validates a parsed request body against a schema, and refuses a member that the schema does not have. */
 export function checkParsed<Out>(
   schema: v.GenericSchema<unknown, Out>,
   value: unknown,
-  warnings?: string[],
 ): Result<Out, Refusal> {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     return fail(refuse("invalid_json"));
   }
-  let ignored = 0;
-  for (const { name, rule, isMistake, value: member } of strayMembers(schema, value)) {
-    if (warnings === undefined || isMistake || ++ignored > IGNORED_MAX)
-      return fail(invalidParameter(name, member, rule));
-    if (ignored <= WARNINGS_MAX) warnings.push(`Parameter ${name} was ignored: it ${rule}`);
-  }
-  if (ignored > WARNINGS_MAX) warnings?.push(`${ignored - WARNINGS_MAX} more were ignored`);
+  const [stray] = strayMembers(schema, value);
+  if (stray !== undefined) return fail(invalidParameter(stray.name, stray.value, stray.rule));
   return check(schema, value, true);
 }

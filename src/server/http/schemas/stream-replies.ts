@@ -10,7 +10,7 @@ const next = v.union([count, v.array(count)]);
 const covers = v.pipe(
   v.picklist(["all", "page"]),
   v.description(
-    "`all`: all readable records of the requested partitions were scanned, from the requested start on. `page`: aggregates and joins cover only the records of this page.",
+    "`all`: all readable records of the requested partitions were scanned, from the requested start on. `page`: a limit has ended the reply before that.",
   ),
 );
 const skippedEntries = {
@@ -77,6 +77,7 @@ export const JoinReply = v.strictObject({
   ok: v.literal(true),
   rows: v.array(row),
   next_offsets: v.strictObject({ left: next, right: next }),
+  cursor: v.optional(v.pipe(v.string(), v.description("The `cursor` for the next request."))),
   stats: v.strictObject({
     left_scanned: count,
     right_scanned: count,

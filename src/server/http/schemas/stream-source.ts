@@ -93,7 +93,7 @@ export const DecodeBody = v.object({
   on_error: v.optional(
     oneOf(
       ["skip", "fail"],
-      "What to do with a record that cannot be decoded: skip it, or fail the request. Default `skip`.",
+      "What to do with a record that cannot be decoded: skip it, or fail the request. Default: `fail` for a record with a schema in a query or join, otherwise `skip`.",
     ),
   ),
 });
@@ -147,10 +147,10 @@ export const SourceBody = v.object({
   limit: v.optional(
     v.union(
       [
-        v.pipe(anyCase(v.literal("all")), v.description("All records, up to 10000000.")),
+        v.pipe(anyCase(v.literal("all")), v.description("All records, as without a limit.")),
         atMostInBody(
           limits.STREAM_RECORDS_MAX,
-          "Maximum number of records to scan, up to 100000. Default 200.",
+          "Maximum number of records to scan, up to 100000. With a `cursor`: of records whose rows a page returns.",
         ),
       ],
       "must be a whole number from 0, or all",

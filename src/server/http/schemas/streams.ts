@@ -16,7 +16,7 @@ import {
   OPERATORS,
   ORDER_FIELDS_MAX,
 } from "../../../query/operators/mod.ts";
-import { integerInBody, localByDefault, readTimeout } from "./parameters.ts";
+import { flag, integerInBody, localByDefault, readTimeout } from "./parameters.ts";
 import { oneOf, SourceBody, text, texts } from "./stream-source.ts";
 
 /** The largest timestamp in milliseconds that a query accepts: the range of a JavaScript date. */
@@ -25,6 +25,9 @@ const TIME_MS_MAX = 8_640_000_000_000_000;
 /** URL parameters of the query route and the join route. */
 export const StreamQuery = v.object({
   consistency: localByDefault,
+  strict: flag(
+    "`0` goes on without records that retention has deleted, instead of refusing the request.",
+  ),
   timeout_ms: readTimeout(
     limits.STREAM_TIME_MS_MAX,
     "Milliseconds that the request may take. Default 30000.",
@@ -168,7 +171,7 @@ export const QueryBody = v.object({
         integerInBody(
           0,
           limits.STREAM_LINES_MAX,
-          "Maximum number of rows in the reply; in a JSON reply up to 5000. Default 0: no rows.",
+          "Maximum number of rows in the reply. Default: all, or none if the query only aggregates.",
         ),
       ),
     }),
@@ -238,7 +241,7 @@ export const JoinBody = v.object({
     v.pipe(
       v.boolean("must be true or false"),
       v.description(
-        "Join only records where the offset of the left record is not greater than that of the right one.",
+        "For a join that also runs from the other side: only pairs whose left offset is not greater than the right one. Others need `one_to_one`.",
       ),
     ),
   ),
@@ -249,6 +252,9 @@ export const JoinBody = v.object({
         "`once`: the same as `dedupe_once`. `one_to_one`: each record is joined at most once.",
       ),
     }),
+  ),
+  cursor: v.optional(
+    text("Returns the join in pages: `start`, or the `cursor` of the reply before."),
   ),
   emit: v.optional(
     v.object({
@@ -262,7 +268,7 @@ export const JoinBody = v.object({
         integerInBody(
           1,
           limits.STREAM_LINES_MAX,
-          "Maximum number of rows in the reply; in a JSON reply up to 5000. Default 200.",
+          "Maximum number of rows in the reply. Only with a `cursor` do the others follow. Default: all.",
         ),
       ),
       missing_as: v.optional(

@@ -16,8 +16,6 @@ export interface StrayMember {
   /** The rule that the JSON body violates, for the error message. The text continues a sentence that begins with "it". */
   readonly rule: string;
   readonly value: unknown;
-  /** Whether ignoring it would change what a query means: it resembles a member that the body lacks, or has the wrong type. */
-  readonly isMistake: boolean;
 }
 
 /** The parts of Valibot's schemas that contain other schemas. */
@@ -103,7 +101,7 @@ function* findInObject(
 ): Generator<StrayMember> {
   if (Array.isArray(input)) {
     const name = path.join(".") || "body";
-    yield { name, rule: "must be an object", value: input, isMistake: true };
+    yield { name, rule: "must be an object", value: input };
     return;
   }
   for (const key of Object.keys(input)) {
@@ -120,7 +118,6 @@ function* findInObject(
         name: [...path, name].join("."),
         rule: unknownRule(name, known, lacking),
         value,
-        isMistake: lacking !== undefined,
       };
     } else if (typeof value === "object" && value !== null) {
       yield* find(entry, value, [...path, key]);

@@ -414,7 +414,9 @@ test("a dead letter is decoded in the context of its origin, or in the one that 
 
   const { rows, stats } = await select();
   expect([rows.flat(), stats.tables[topic].skipped]).toEqual([[sold, known, sold], 1]);
-  const query = { source: { topic, decode }, transform: { emit_rows: 9 } };
+  const asked = client.post("/broker/query", { source: { topic, decode } });
+  await client.refused(asked, "undecodable_record");
+  const query = { source: { topic, decode: { ...decode, on_error: "skip" } } };
   expect((await client.post("/broker/query", query)).json.rows).toMatchObject([
     { n: 0 },
     { n: false },

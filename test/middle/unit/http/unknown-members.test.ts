@@ -1,7 +1,7 @@
-// Unknown members of JSON bodies are refused, or named in a warning of a query, with a message that helps to find the mistake.
+// Unknown members of JSON bodies are refused with a message that helps to find the mistake.
 
 import { describe, expect, test } from "bun:test";
-import { checkJson, checkParsed } from "../../../../src/server/http/schemas/check.ts";
+import { checkJson } from "../../../../src/server/http/schemas/check.ts";
 import { TransactionBody } from "../../../../src/server/http/schemas/keys.ts";
 import { CreateTopicBody } from "../../../../src/server/http/schemas/requests.ts";
 import { JoinBody, QueryBody } from "../../../../src/server/http/schemas/streams.ts";
@@ -61,30 +61,14 @@ test("without a name that is near, the message has all", () => {
 });
 
 describe("queries and joins", () => {
-  const ignored = (name: string) =>
-    expect.stringContaining(`Parameter ${name} was ignored: it is not known`);
   const note = "x";
-  const side = { topic: "t", limit: "all" };
-
-  test("do their work despite unknown members, and name them", async () => {
-    await using server = await startHttpNode();
-    const client = await ContractClient.connect(server.url);
-    const post = async (path: string, body: object) => (await client.post(path, body)).json;
-
-    await post("/broker/topics/t/produce", { a: 1 });
-    expect(await post("/broker/query", { source: { ...side, note } })).toMatchObject({
-      stats: { matched: 1, warnings: [ignored("source.note")] },
-    });
-    const join = { left: side, right: side, on: { left_key: "a", right_key: "a" } };
-    expect((await post("/broker/join", { ...join, note })).stats).toMatchObject({
-      rows: 1,
-      warnings: [ignored("note")],
-    });
-  });
+  const join = { left: SOURCE, right: SOURCE, on: { left_key: "a", right_key: "a" } };
 
   test.each([
     ["/broker/query", { source: SOURCE, filters: [] }, "filters"],
-    ["/broker/query?strict=1", { source: SOURCE, note }, "note"],
+    ["/broker/query", { source: { ...SOURCE, note } }, "source.note"],
+    ["/broker/query?strict=0", { source: SOURCE, note }, "note"],
+    ["/broker/join", { ...join, note }, "note"],
     ["/broker/query?strict=maybe", { source: SOURCE }, "strict"],
   ])("%s refuses %j", async (path, body, parameter) => {
     await using server = await startHttpNode();
@@ -93,19 +77,5 @@ describe("queries and joins", () => {
     const refused = await client.refused(client.post(path, body), "invalid_parameter");
 
     expect(refused.parameter).toBe(parameter);
-  });
-
-  test("accept a near miss of a member that is there, and name only the first of many", () => {
-    const warnings: string[] = [];
-    const many = Object.fromEntries(Array.from({ length: 29 }, (_, i) => [`tag${i}`, i]));
-
-    const checked = checkParsed(QueryBody, { source: SOURCE, sources: 1, ...many }, warnings);
-
-    expect(checked.ok).toBeTrue();
-    expect(warnings).toHaveLength(21);
-    expect(warnings[0]).toBe(
-      "Parameter sources was ignored: it is not known; the nearest is source",
-    );
-    expect(warnings[20]).toBe("10 more were ignored");
   });
 });

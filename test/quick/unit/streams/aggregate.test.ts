@@ -302,6 +302,8 @@ describe("rows", () => {
 
     expect([page.rows.length, page.consumed]).toEqual([2, 2]);
     expect([sample.rows.length, sample.consumed, sample.run.rowsLeftOut]).toEqual([2, 3, 1]);
-    expect(runQuery({}, records).rows).toEqual([]);
+    expect(runQuery({}, records).rows).toHaveLength(3);
+    expect(runQuery({ aggregate: {} }, records).rows).toEqual([]);
+    expect(runQuery({ transform: { emit_rows: 0 } }, records).rows).toEqual([]);
   });
 });

@@ -245,14 +245,13 @@ describe("joins", () => {
     expect([rows.length, run.rows, run.rowsLeftOut]).toEqual([3, 3, 1]);
   });
 
-  test("too many pairs or too much state end the join with an error that names the limit", () => {
+  test("too many pairs that give no row end the join with an error that names the limit", () => {
     const records = timed(Array.from({ length: 20 }, () => ({ k: 1 })));
+    const limits = { ...WIDE, pairsMax: 389 };
 
-    expect(() => runJoin(joinSpec({}), records, records, { ...WIDE, pairsMax: 399 })).toThrow(
-      expect.objectContaining({ code: "limit_exceeded", fields: { limit: "pairs", max: 399 } }),
-    );
-    expect(() => runJoin(joinSpec({}), records, records, { ...WIDE, stateBytesMax: 9000 })).toThrow(
-      expect.objectContaining({ fields: { limit: "state_bytes", max: 9000 } }),
+    expect(runJoin(joinSpec({}), records, records, limits).rows).toHaveLength(400);
+    expect(() => runJoin(joinSpec({ max_rows: 10 }), records, records, limits)).toThrow(
+      expect.objectContaining({ code: "limit_exceeded", fields: { limit: "pairs", max: 389 } }),
     );
   });
 

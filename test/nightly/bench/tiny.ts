@@ -35,6 +35,7 @@ export const TINY_RUNS = {
     [`ratios.ts ${BRIEF}`],
     ["idle.ts --connections 100 --seconds 0.1 --starts 1"],
     ["quiet-topic.ts --rounds 1 --mb 1,2"],
+    ["queries.ts --rounds 1 --records 2000"],
     [`compaction.ts ${BRIEF} --updates 10000 --keys 1000`],
     ["import.ts --mb 10"],
     ["growth.ts --name transactional --no-targets"],

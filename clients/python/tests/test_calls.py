@@ -233,6 +233,26 @@ def test_topics_and_sql(ayder, name):
     ayder.topics.delete(name)
 
 
+def test_a_join_comes_in_pages_and_goes_on_with_newer_records(ayder, name):
+    request = {
+        "left": {"topic": f"{name}.asked", "limit": 2},
+        "right": {"topic": f"{name}.answered"},
+        "on": {"left_key": "id", "right_key": "id"},
+    }
+    for number in range(1, 6):
+        ayder.produce(f"{name}.asked", {"id": number})
+    for number in range(1, 4):
+        ayder.produce(f"{name}.answered", {"id": number})
+
+    pages = list(ayder.join(request))
+    ayder.produce(f"{name}.answered", {"id": 5})
+    later = list(ayder.join(request, cursor=pages[-1].cursor, skip_deleted=True))
+
+    assert len(pages) == 3
+    assert sorted(row["key"] for page in pages for row in page.rows) == ["1", "2", "3"]
+    assert [row["key"] for page in later for row in page.rows] == ["5"]
+
+
 def test_an_error_has_the_node_s_words_and_can_cross_processes(node):
     with pytest.raises(AyderError) as caught:
         Ayder(node.url, "wrong").produce("t", 1)

@@ -4,6 +4,7 @@ import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { type ConsumeOptions, Consumer, type PageHandler } from "./consumer.ts";
 import { AyderError } from "./errors.ts";
 import { Groups } from "./groups.ts";
+import { type JoinOptions, type JoinPage, join } from "./join.ts";
 import { Keys } from "./keys.ts";
 import type { Message, Value } from "./messages.ts";
 import { optionCheck } from "./options.ts";
@@ -101,6 +102,14 @@ export class Ayder {
     options?: SqlOptions,
   ): Promise<SqlResult<Row>> {
     return sql(this.cluster, statement, options);
+  }
+
+  /** Yields the pages of a join of two topics. `request` is the body of `POST /broker/join`. */
+  join<Left = Record<string, unknown>, Right = Record<string, unknown>>(
+    request: Readonly<Record<string, unknown>>,
+    options?: JoinOptions,
+  ): AsyncGenerator<JoinPage<Left, Right>, void> {
+    return join(this.cluster, request, options);
   }
 
   /** Runs a handler for each job of a work queue, or of several by priority. Creates the queues and topics that are missing. */

@@ -21,6 +21,7 @@ export type { StreamOptions } from "./events.ts";
 export { followEvents } from "./events.ts";
 export type { GroupStatus, Groups, Position } from "./groups.ts";
 export type { Job } from "./job.ts";
+export type { JoinOptions, JoinPage, JoinRow } from "./join.ts";
 export type { Entry, KeyEvent, Keys, KeyWriteOptions, WatchOptions } from "./keys.ts";
 export type { JobListOptions, JobState, ListedJob } from "./listed-jobs.ts";
 export { Content, type Header, Message, type Value, type WireMessage } from "./messages.ts";

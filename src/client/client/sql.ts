@@ -28,7 +28,8 @@ export interface SqlResult<Row> {
   readonly stats: { readonly covers: string; readonly [name: string]: unknown };
 }
 
-const TIMEOUT_MS_MAX = 120_000;
+/** The longest time that a node gives a statement or a join. */
+export const QUERY_MS_MAX = 120_000;
 
 /** Runs one `select`, which sees every write that was acknowledged before. */
 export async function sql<Row>(
@@ -43,7 +44,7 @@ export async function sql<Row>(
     params,
     since,
     records_max: recordsMax,
-    timeout_ms: Math.min(TIMEOUT_MS_MAX, Math.ceil(timeoutMs)),
+    timeout_ms: Math.min(QUERY_MS_MAX, Math.ceil(timeoutMs)),
   });
   const path = "/broker/sql?consistency=linearizable";
   const call = { path, body, isRepeatable: true, signal, timeoutMs };

@@ -343,6 +343,24 @@ test("SQL returns rows by the names of their columns", async () => {
   });
 }, 30_000);
 
+test("a join comes in pages, and its last cursor goes on with newer records", async () => {
+  const write = (topic, ...ids) => Promise.all(ids.map((id) => ayder.produce(topic, { id })));
+  const request = {
+    left: { topic: "asked", limit: 2 },
+    right: { topic: "answered" },
+    on: { left_key: "id", right_key: "id" },
+  };
+  const keysOf = (pages) => pages.flatMap(({ rows }) => rows.map(({ key }) => key)).sort();
+  await write("asked", 1, 2, 3, 4, 5);
+  await write("answered", 1, 2, 3);
+
+  const pages = await Array.fromAsync(ayder.join(request));
+  await write("answered", 5);
+  const later = await Array.fromAsync(ayder.join(request, { cursor: pages.at(-1).cursor }));
+
+  expect([pages.length, keysOf(pages), keysOf(later)]).toEqual([3, ["1", "2", "3"], ["5"]]);
+}, 30_000);
+
 test("a tombstone, an event time and a list of headers come back as they were written", async () => {
   await ayder.topics.create("exact", { partitions: 1 });
   const headerList = [

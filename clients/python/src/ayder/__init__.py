@@ -7,6 +7,7 @@ from ._errors import AyderError
 from ._iterators import AsyncStream, Stream
 from ._job import Job
 from ._jobs import JobInfo, Moved
+from ._join import JoinPage
 from ._keys import Entry, KeyEvent
 from ._queues import QueueSettings, QueueStatus, RetainingJob
 from ._records import Content, Message, Produced, Record
@@ -42,6 +43,7 @@ __all__ = [
     "Handle",
     "Job",
     "JobInfo",
+    "JoinPage",
     "KeyEvent",
     "Message",
     "Moved",

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from . import _jobs, _keys, _queues, _schedules, _streams, _topics
+from . import _jobs, _join, _keys, _queues, _schedules, _streams, _topics
 from ._client import Client, Core, Facade, listed
 from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
@@ -119,6 +119,7 @@ class Ayder(Client):
 
     tail = _each(_streams.tail)
     sql = _call(_topics.sql)
+    join = _each(_join.join)
     request = _call(Cluster.request)
 
     @property

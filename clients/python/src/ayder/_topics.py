@@ -10,7 +10,7 @@ from typing import Any, Literal
 from ._cluster import Cluster, segment_of
 from ._records import EPOCH, MILLISECOND, Duration, Wire, given, ms_of, time_ms
 
-SQL_MS_MAX = 120_000
+QUERY_MS_MAX = 120_000
 
 
 @dataclass(frozen=True)
@@ -108,7 +108,7 @@ async def sql(
         params=params,
         since=start,
         records_max=records_max,
-        timeout_ms=min(SQL_MS_MAX, ms_of(cluster.timeout) or 0),
+        timeout_ms=min(QUERY_MS_MAX, ms_of(cluster.timeout) or 0),
     )
     path = "/broker/sql?consistency=linearizable"
     reply = await cluster.request("POST", path, body, repeatable=True)

@@ -17,11 +17,11 @@ import type { Findable } from "./search.ts";
 
 /** The bugs that can be planted in a simulated single node. */
 export const PLANTED = {
-  ack_before_sync: { violation: /The log ends at \d+, but \d+ was acknowledged/, hint: 6 },
+  ack_before_sync: { violation: /The log ends at \d+, but \d+ was acknowledged/, hint: 15 },
   accept_torn_entry: {
     violation:
       /The slice from \d+ has more in it|The record at \d+ is broken|has write \d+ in part/,
-    hint: 107,
+    hint: 110,
   },
   forget_directory_sync: { violation: /Topic \w+ \(\d+\) is gone/, hint: 745 },
   reuse_slab_early: {

@@ -51,7 +51,7 @@ export const AVAILABILITY_PLANTED = {
   },
   never_yields: {
     violation: /No write commits/,
-    hint: 15,
+    hint: 45,
     plant: () => replace(HandOver.prototype, { tick: () => undefined }),
   },
   readers_stay_asleep: {

@@ -26,7 +26,7 @@ export const LISTENER_PLANTED = {
   /** A redrive misses that its topic is deleted, and reads no letters again and again. */
   endless_redrive: {
     violation: /redrive.* gets (nothing but a timeout|no answer)|A loop spins/,
-    hint: 97,
+    hint: 114,
     features: QUEUES,
     plant: plantEndlessRedrive,
   },

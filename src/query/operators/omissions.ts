@@ -42,10 +42,6 @@ export class MissingFields {
     if (this.#records++ < SAMPLE_RECORDS) this.#collect(record.value, "", DEPTH_MAX);
   }
 
-  get hasRecords(): boolean {
-    return this.#records > 0;
-  }
-
   get paths(): string[] {
     return this.#missing.map(([path]) => path);
   }

@@ -85,7 +85,7 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
     warnings,
     watched: new WatchedFields(spec.filter, spec.aggregate?.measures, orderBy),
     missing: new MissingFields(neededFieldsOf(spec), otherFieldsOf(spec)),
-    missingList: new MissingFields([], [spec.unnest]),
+    missingList: new MissingFields([spec.unnest], []),
     project: project.value,
     order: order?.value,
     rowsMax,
@@ -176,6 +176,7 @@ export class QueryRun {
       const refusal = this.#takeOne(record);
       if (refusal !== undefined) return refusal;
     }
+    if (items === 0) this.#plan.missing.take(record);
     return undefined;
   }
 

@@ -138,9 +138,26 @@ describe("a cursor is refused", () => {
       async () => (await query({ source: { topic: name } })).json.rows.length === 5,
     );
 
-    expect(await causeOf(body)).toContain("Compaction");
+    expect(await causeOf(body)).toContain("compacted");
     expect((await join(body, "?strict=0")).status).toBe(200);
   }, 60_000);
+
+  test("if an outer join would show the partners of deleted records as unmatched", async () => {
+    const body = await paged({ join: { type: "left" } });
+    const { topic } = body.right;
+    await client.post("/broker/delete-before", { topic, partition: 0, before_offset: 5 });
+
+    expect(await causeOf(body)).toContain("deleted");
+  });
+
+  test("in the next round, if records were appended and have expired between two pages", async () => {
+    const body = await paged({ right: { topic: await client.topic() } });
+    await expire(await store(body.right.topic, numbered(5)));
+
+    const { cursor } = (await pagesOf(body, body.cursor)).at(-1);
+
+    await client.refused(join({ ...body, cursor }), "offset_out_of_range");
+  });
 
   test("after the last page of a join that cannot go on", async () => {
     const body = await paged({ join: { type: "left" } });
@@ -256,6 +273,8 @@ test("a needed field that no record of a whole topic has is refused, and of a pa
   expect((await query({ source: { topic: await client.topic() }, ...sum })).status).toBe(200);
   const lists = { source: { topic: await topicOf(numbered(1, { items: [] })) }, unnest: "items" };
   expect((await query({ ...lists, aggregate: { group_by: ["id"] } })).status).toBe(200);
+  await client.refused(query({ ...lists, ...sum }), "unknown_field");
+  await client.refused(query({ ...lists, unnest: "item", aggregate: {} }), "unknown_field");
 });
 
 test("a record that its schema cannot decode is refused, and one that is not JSON is counted", async () => {

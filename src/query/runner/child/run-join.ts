@@ -37,6 +37,10 @@ export async function runJoin(
     left: await StreamInput.open(node, 0, left as StreamSource, decode[0], "left"),
     right: await StreamInput.open(node, 1, right as StreamSource, decode[1], "right"),
   };
+  for (const [i, input] of [inputs.left, inputs.right].entries()) {
+    const records = page?.guards[i]?.records;
+    if (records !== undefined) checkedCount(input, [], records);
+  }
   const reply = new ReplyWriter(node);
   const output = isLines
     ? new LineOutput(reply)
@@ -141,7 +145,8 @@ function cursorOf(inputs: Inputs, join: JoinRun, { request, topics, guards }: Pa
 function checkedCount(input: StreamInput, from: readonly number[], before?: number): number {
   const { all, later } = input.count(from);
   if (all === (before ?? all)) return later;
-  const cause = `Compaction has changed the records of ${input.source.topic} since the page before`;
-  const ways = "Begin again, stream the join as NDJSON, or go on with strict=0";
+  const cause = `The compacted topic ${input.source.topic} has other records here than the page before has seen`;
+  const ways =
+    "Each node compacts on its own: begin again, and send all pages to one node, or stream the join as NDJSON";
   throw new Refused(refuse("invalid_cursor", `${cause}. ${ways}`));
 }

@@ -38,10 +38,8 @@ export async function runQuery(
   const take = (record: StreamRecord): void => throwIf(query.take(record));
   while (!query.isFull && !(isPage && output.isFull) && input.next() !== undefined)
     input.read(take);
-  // Without items, nothing is known of their fields.
-  const hasRecords = spec.unnest === undefined ? input.feed.consumed > 0 : plan.missing.hasRecords;
-  if (input.isWhole && input.feed.isAtEnd && hasRecords)
-    throwIf(input.explain(plan.missing.refusal()));
+  if (input.isWhole && input.feed.isAtEnd && input.feed.consumed > 0)
+    throwIf(input.explain(plan.missingList.refusal() ?? plan.missing.refusal()));
   for (const _ of query.finish());
   output.end(tailOf(input, query, input.caveatsFor(spec)));
   reply.end();

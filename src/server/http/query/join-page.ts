@@ -58,6 +58,12 @@ export async function openPage(
     return invalidCursor(
       `is for records that ${misfit} does not have: the topic was deleted, or restored`,
     );
+  // An inner join only lacks the pairs of deleted records. An outer one would show their partners as unmatched.
+  const shortened = sources.find(({ isShortened, lost }) => isShortened && lost === undefined);
+  if (cursor !== undefined && spec.type !== "inner" && shortened !== undefined)
+    return invalidCursor(
+      `needs records of ${shortened.source.topic} that were deleted. Begin again, or go on with strict=0`,
+    );
   const [left, right] = sources.map(({ topic }) => topic);
   const page = {
     request,

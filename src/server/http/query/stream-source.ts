@@ -30,6 +30,8 @@ export interface WantedSource {
 export interface OpenSource {
   readonly topic: PinnedTopic | undefined;
   readonly source: StreamSource;
+  /** Whether records were deleted at a start, for whatever reason. */
+  readonly isShortened: boolean;
   /** The first start that retention has passed. */
   readonly lost: Loss | undefined;
   /** Set if retention has overtaken the request, which reads at this offset. */
@@ -129,17 +131,19 @@ function openSource(
     // Any other start means the oldest record that is left.
     const isExact = !acceptsLoss && (resumed !== undefined || (asked > 0 && !isTimed));
     const to = resumed?.to?.[i] ?? nextOffset;
-    const from = Math.max(asked, startOffset);
+    // A page must not pass the end of its round: the next round judges what was deleted there.
+    const from = Math.max(asked, Math.min(startOffset, to));
     const group = given === undefined ? request.group : undefined;
     const start = { topicId: pinned.id, partition, offset: asked, group };
     const isPassed = isExact && asked < Math.min(startOffset, to);
     const isLost = isPassed && (resumed ? mayHaveLost : hasLost)(pinned.broker, start);
     const isHidden = pinned.writtenOffset(partition) > to;
-    return { partition, from, to, start, startOffset, isExact, isLost, isHidden };
+    return { partition, from, to, start, startOffset, isExact, isPassed, isLost, isHidden };
   });
   const { limit } = request;
   return {
     topic,
+    isShortened: parts.some(({ isPassed }) => isPassed),
     lost: parts.find(({ isLost }) => isLost),
     lossAt: (partition, offset) => {
       const part = parts[partitions.indexOf(partition)];

@@ -20,6 +20,7 @@ import {
   browse,
   findReadable,
   noTopic,
+  outsideStep,
   type PinnedTopic,
   type Position,
   partitionsOf,
@@ -94,7 +95,7 @@ async function catchUp(
   { consistency }: Pick<Query, "consistency">,
 ): Promise<Refusal | undefined> {
   if (consistency !== "linearizable") return undefined;
-  const confirmed = await broker.readBarrier(config.writeTimeoutMs);
+  const confirmed = await outsideStep(() => broker.readBarrier(config.writeTimeoutMs));
   return confirmed.ok ? undefined : confirmed.error;
 }
 

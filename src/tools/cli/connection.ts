@@ -28,6 +28,8 @@ const ASK_AGAIN_MS = 250;
 export interface Choice extends Access {
   /** Whether no node is ready, and the first one is alive without a leader. It has only what it got before. */
   readonly isStale: boolean;
+  /** Whether no node is ready, and an election may change that. */
+  readonly lacksLeader: boolean;
 }
 
 /** Puts the first node that is ready in front, or else the first one that still answers local reads. */
@@ -35,15 +37,19 @@ export async function preferReady(access: Access): Promise<Choice> {
   const { urls, ca } = access;
   const chosen = new AbortController();
   const signal = AbortSignal.any([chosen.signal, AbortSignal.timeout(READY_MS_MAX)]);
-  const ask = async (url: URL): Promise<{ ready?: unknown; stale?: unknown } | null> => {
+  const ask = async (
+    url: URL,
+  ): Promise<{ ready?: unknown; stale?: unknown; reason?: unknown } | null> => {
     const init = { ...transportOf(url, ca), redirect: "manual", signal } as const;
     return (await fetch(routeUrl(url, "/ready"), init)).json() as Promise<object | null>;
   };
   // The command's own request reports why a node does not answer.
   const asked = urls.map((url) => ({ url, reply: ask(url).catch(() => null) }));
   let [ready, leaderless]: (URL | undefined)[] = [];
+  let lacksLeader = false;
   for (const { url, reply } of asked) {
     const said = await reply;
+    lacksLeader ||= said?.reason === "no_leader";
     if (said?.stale === true) leaderless ??= url;
     if (said?.ready !== true) continue;
     ready = url;
@@ -52,14 +58,19 @@ export async function preferReady(access: Access): Promise<Choice> {
   chosen.abort();
   const first = ready ?? leaderless ?? urls[0];
   const others = urls.filter((url) => url !== first);
-  return { ...access, urls: [first, ...others], isStale: first === leaderless };
+  return {
+    ...access,
+    urls: [first, ...others],
+    isStale: first === leaderless,
+    lacksLeader: lacksLeader && ready === undefined,
+  };
 }
 
-/** Like `preferReady`, but takes a node without a leader only after the time of an election. */
+/** Like `preferReady`, but waits for an election. */
 export async function awaitReady(access: Access): Promise<Choice> {
   for (const endMs = performance.now() + ELECTION_MS_MAX; ; await Bun.sleep(ASK_AGAIN_MS)) {
     const choice = await preferReady(access);
-    if (!choice.isStale || performance.now() >= endMs) return choice;
+    if (!choice.lacksLeader || performance.now() >= endMs) return choice;
   }
 }
 

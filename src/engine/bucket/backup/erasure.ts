@@ -63,15 +63,17 @@ export class Erasure {
     const erased = { atMs: replica.time.now(), topics };
     const patienceMs = rhythmOf(lead.deps).checkpointMs / PATIENCE_SHARES;
     const untilMs = lead.nowMs + Math.max(patienceMs, tuning.purgeWaitMsMin);
-    if (index > this.#purgedIndex) {
+    // A purge that outlasts the period goes on. Begun anew for the entry of each checkpoint, it would never end.
+    if (index > this.#begunIndex) {
       this.#begunIndex = index;
       log.purge.begin({
         index,
         hasKeys: kv.lastNamespaceId > 0,
         sparedIndex: () => this.#shipper.shipped,
       });
-      await lead.until(() => log.purge.isDone || isUrgent() || lead.nowMs >= untilMs);
     }
+    if (index > this.#purgedIndex)
+      await lead.until(() => log.purge.isDone || isUrgent() || lead.nowMs >= untilMs);
     if (this.#purgedIndex < index) {
       if (isUrgent()) return;
       logger.warn("erasure_delayed", { holders: holdersOf(lead) });

@@ -21,7 +21,7 @@ import {
   verifyBackup,
 } from "../../engine/log/mod.ts";
 import { asBackupFailure, BackupShelf, bucketAt, isBucket, storedIn } from "./backup-shelf.ts";
-import { type Access, awaitReady, preferReady, staleText } from "./connection.ts";
+import { type Access, awaitReady, type Choice, preferReady, staleText } from "./connection.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { heldIn, wireOf } from "./earlier-files.ts";
 import { usageOf } from "./help.ts";
@@ -118,18 +118,9 @@ export async function backup(given: Given<"backup">, output: Output): Promise<nu
     }
   };
   const fromCluster = async (urls: Access["urls"]): Promise<VerifiedBackup> => {
-    const mayFallBack = !given.named.has("consistency");
-    const choose = mayFallBack ? awaitReady : preferReady;
-    const choice = await choose({ urls, token: tokenOf(given.values), ca });
-    isStale = mayFallBack && choice.isStale;
-    if (isStale && existsSync(file))
-      throw new FatalError(
-        "node_unavailable",
-        `${staleText(choice)}, so its backup could be older than ${file}. Use another name, or --consistency local`,
-      );
-    const consistency = isStale ? "local" : given.values.consistency;
-    if (choice.isStale && consistency === "local")
-      output.complain(`${staleText(choice)}: the backup may lack the newest writes`);
+    const choice = await chooseNode(given, { urls, token: tokenOf(given.values), ca }, output);
+    const { consistency } = choice;
+    isStale = consistency !== given.values.consistency;
     const [first, ...others] = choice.urls;
     let taking = fromNode(first, choice.token, consistency);
     for (const next of others)
@@ -157,6 +148,26 @@ export async function backup(given: Given<"backup">, output: Output): Promise<nu
   } finally {
     closeSync(descriptor);
   }
+}
+
+/** The nodes to ask, and the consistency to ask for. Unless the command names one, it is local if no node has a leader. */
+async function chooseNode(
+  { named, values, words: [, file = ""] }: Given<"backup">,
+  access: Access,
+  output: Output,
+): Promise<Choice & { readonly consistency: string }> {
+  const mayFallBack = !named.has("consistency");
+  const choice = await (mayFallBack ? awaitReady : preferReady)(access);
+  const fallsBack = mayFallBack && choice.isStale;
+  if (fallsBack && existsSync(file))
+    throw new FatalError(
+      "node_unavailable",
+      `${staleText(choice)}, so its backup could be older than ${file}. Use another name, or --consistency local`,
+    );
+  const consistency = fallsBack ? "local" : values.consistency;
+  if (choice.isStale && consistency === "local")
+    output.complain(`${staleText(choice)}: the backup may lack the newest writes`);
+  return { ...choice, consistency };
 }
 
 /**

@@ -127,7 +127,9 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
 
     test("every route, parameter, body member and reply field still exists", async () => {
       // Every change is strict, and takes the parameter without listing it. Ingest refuses a repeat that differs.
-      const dropped = /^(post|put|delete) \S+ query strict\b|\/ingest reply .*\.differs$/;
+      // No node is at a level at which it would answer `upgrade_pending`.
+      const dropped =
+        /^(post|put|delete) \S+ query strict\b|\/ingest reply .*\.differs$|=upgrade_pending$/;
       await ask(current.url, "/broker/retention?strict=1", { topic: "*", ttl_ms: 0 });
       expectAll(
         names.http.filter((name) => !dropped.test(name)),

@@ -167,11 +167,15 @@ for (const nasty of [...DOUBLING, ...FILES])
     expect(worstMs).toBeLessThan(HEALTH_MS_MAX);
   });
 
-test("by default a query leaves out a record with too many values, and says why", async () => {
+test("a query that skips errors leaves out a record with too many values, and says why", async () => {
   for (const { record, decode } of FILES) {
     const offset = await store("t", record);
     for (const kind of KINDS) {
-      const { status, text } = await ask(kind, requestFor(kind, offset, decode), 30_000);
+      const { status, text } = await ask(
+        kind,
+        requestFor(kind, offset, { ...decode, on_error: "skip" }),
+        30_000,
+      );
       expect(status, text).toBe(200);
       expect(text).toMatch(/"reason":"A record has more than \d+ values"/);
     }

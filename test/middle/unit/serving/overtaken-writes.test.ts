@@ -57,7 +57,8 @@ async function startScene() {
   });
   const turns = setInterval(() => {
     cluster.pass(10);
-    listener.tick();
+    // A tick during a re-sync closes the connections, and would race with the answers.
+    if (serving.broker !== WAITING_BROKER) listener.tick();
   }, 1);
   const kafka = await KafkaClient.connect((await listener.start()).port);
   const client = await ContractClient.connect(node.url);
@@ -107,6 +108,9 @@ const ANY_READ = "ok or redirect_to_leader or not_leader or no_quorum";
  * just as it stands for election, and then knows no leader.
  */
 const REPLACED = "redirect_to_leader or not_leader";
+
+/** A write that is safe to repeat does not wait at a leader that is cut off. */
+const GIVEN_UP = "timeout";
 
 /** A request, and the method of the broker or of its part after whose call it waits. */
 type Row = readonly [waitsIn: string, ask: (scene: Scene) => Promise<unknown>];
@@ -219,29 +223,29 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     http("createTopic", "POST", "/broker/topics", { name: "v" }),
     "ok",
     "ok",
-    REPLACED,
+    GIVEN_UP,
   ],
-  ["a topic's deletion", http("deleteTopic", "DELETE", T), "ok", "ok", REPLACED],
+  ["a topic's deletion", http("deleteTopic", "DELETE", T), "ok", "ok", GIVEN_UP],
   [
     "a change of settings",
     http("bound", "POST", `${T}/settings`, { settings: { "retention.ms": "5000000" } }),
     "not_ready",
     "ok",
-    REPLACED,
+    GIVEN_UP,
   ],
   [
     "a retention rule",
     http("bound", "POST", "/broker/retention", { topic: "t", ttl_ms: 5e6 }),
     "ok",
     "ok",
-    REPLACED,
+    GIVEN_UP,
   ],
   [
     "a deletion of records",
     http("bound", "POST", "/broker/delete-before", { topic: "t", partition: 0, before_offset: 1 }),
     "ok",
     "ok",
-    REPLACED,
+    GIVEN_UP,
   ],
   [
     "a reset",
@@ -250,7 +254,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "topic_not_found",
     ANY_READ,
   ],
-  ["a group's deletion", http("deleteGroup", "DELETE", "/broker/groups/t/g"), "ok", "ok", REPLACED],
+  ["a group's deletion", http("deleteGroup", "DELETE", "/broker/groups/t/g"), "ok", "ok", GIVEN_UP],
   [
     "a member's poll",
     http("begin", "GET", "/broker/consume/dead/m?member=a&wait_ms=2000"),
@@ -264,14 +268,14 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok",
     // The topic may be deleted while the dead-letter topic is created.
     "ok or topic_not_found",
-    REPLACED,
+    GIVEN_UP,
   ],
   [
     "a settlement",
     http("bound", "POST", "/broker/settle", { topic: "t", group: "q", ack: ["LEASE"] }),
     "ok",
     "ok",
-    REPLACED,
+    GIVEN_UP,
   ],
   ["a redrive", http("bound", "POST", "/broker/redrive", { from: "dead" }), "ok", "ok", ANY_READ],
   [
@@ -303,16 +307,22 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     kafka("bound", CREATE_TOPICS, { topics: [{ name: "v", partitions: 1, replicas: 1 }] }),
     "ok",
     "ok",
-    "ok",
+    "requestTimedOut",
   ],
   [
     "CreatePartitions",
     kafka("bound", CREATE_PARTITIONS, { topics: [{ name: "t", partitions: 3 }] }),
     "ok",
     "ok",
-    "ok",
+    "requestTimedOut",
   ],
-  ["DeleteTopics", kafka("bound", DELETE_TOPICS, { topics: [{ name: "t" }] }), "ok", "ok", "ok"],
+  [
+    "DeleteTopics",
+    kafka("bound", DELETE_TOPICS, { topics: [{ name: "t" }] }),
+    "ok",
+    "ok",
+    "requestTimedOut",
+  ],
   [
     "IncrementalAlterConfigs",
     kafka("bound", INCREMENTAL_ALTER_CONFIGS, {
@@ -320,7 +330,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     }),
     "ok",
     "ok",
-    "ok",
+    "requestTimedOut",
   ],
   [
     "OffsetCommit",

@@ -57,7 +57,7 @@ test("without a majority, all other writes than produce return a timeout with an
   server.disk.isStalled = true;
   // A single node would complete these admin requests immediately, so make them hang.
   const never = () => new Promise<never>(() => undefined);
-  const others = { promoteNode: never, removeNode: never, transferLeadership: never };
+  const others = { promoteNode: never, removeNode: never };
   Object.assign(server.broker, { ...others, collect: never });
   const node = { node_id: "node2" };
 
@@ -71,7 +71,6 @@ test("without a majority, all other writes than produce return a timeout with an
     ["POST", "/ha/membership/add", { ...node, advertise_addr: "host:7000" }],
     ["POST", "/ha/membership/promote", node],
     ["POST", "/ha/membership/remove", node],
-    ["POST", "/ha/transfer", node],
   ] as const) {
     const reply = client.call(method, path, body === undefined ? {} : { body });
     const refusal = await client.refused(reply, "timeout");

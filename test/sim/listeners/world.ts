@@ -411,7 +411,8 @@ export class ListenerWorld {
     cluster.heal();
     this.until(() => this.#isInStep());
     clients.wholeSinceMs = trace.now;
-    this.#pass(400);
+    // A read asks the new leader, and a relayed request then tries again, before a jump passes their deadlines.
+    this.#pass(800);
     // Changes of topics and queues take a round trip each, one after another. A line that still moves is not stuck.
     this.until(() => trace.now >= clients.repliedMs + IDLE_MS);
     clients.isCalm = !this.#changesMembers;

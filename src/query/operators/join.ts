@@ -167,9 +167,9 @@ export class JoinRun {
       if (this.#next() === undefined || this.#isPageOver) return undefined;
       if (isWindowed) this.#output.swept?.();
       if (isPage && isWindowed && left.scanned + right.scanned >= pageReads) return undefined;
-      // A sweep visits all records of the window, so it waits for half as many new ones.
+      // A sweep visits all records of the window, so it waits for a quarter as many new ones.
       const held = isWindowed ? left.held.length + right.held.length : 0;
-      reads = Math.max(Math.min(sweep, this.#room.left), held >> 1);
+      reads = Math.max(Math.min(sweep, this.#room.left), held >> 2);
     }
   }
 

@@ -67,7 +67,7 @@ function collector(): () => void {
   return () => {
     if (heapSize() < dueBytes) return;
     fullGC();
-    dueBytes = heapSize() + Math.max(GARBAGE_BYTES, heapSize() / 2);
+    dueBytes = heapSize() + Math.max(GARBAGE_BYTES, heapSize() / 4);
   };
 }
 

@@ -168,6 +168,8 @@ for (const nasty of [...DOUBLING, ...FILES])
   });
 
 test("a query that skips errors leaves out a record with too many values, and says why", async () => {
+  // A join over a whole topic without any key would be refused.
+  await store("t", Buffer.from("{}"));
   for (const { record, decode } of FILES) {
     const offset = await store("t", record);
     for (const kind of KINDS) {

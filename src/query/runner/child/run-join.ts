@@ -53,7 +53,8 @@ export async function runJoin(
     swept: collector(),
   };
   const join = new JoinRun(plan, STREAM_LIMITS, inputs, rows, page && pageOf(page));
-  throwIf(inputs.right.explain(inputs.left.explain(join.run())));
+  const refusal = join.run();
+  throwIf(inputs[join.left.refusal === undefined ? "right" : "left"].explain(refusal));
   output.end(writeJson(tailOf(inputs, join, spec, page)).slice(1, -1));
   reply.end();
 }

@@ -25,7 +25,7 @@ const IGNORED_FLAGS: Readonly<Record<string, string>> = {
   "--aof": "The log is always written and synced before a reply",
 };
 
-/** Refused instead of ignored: without it, a repeated `Idempotency-Key` drops a write that used to be stored. */
+/** Refused, because ignoring it would change what a repeated `Idempotency-Key` stores. */
 const COMPAT_REMOVED: ConfigProblem = {
   variable: "RF_COMPAT",
   value: "",

@@ -10,13 +10,8 @@ import {
 } from "../../../src/engine/log/format/metadata.ts";
 import { canMount, mount } from "../../support/disk/mount.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
-import {
-  editChecked,
-  garble,
-  openSegments,
-  snapshot,
-} from "../../support/process/data-directory.ts";
-import { refusedStart, startNode, waitUntil } from "../../support/process/node.ts";
+import { editChecked, garble, snapshot } from "../../support/process/data-directory.ts";
+import { refusedStart, startNode } from "../../support/process/node.ts";
 import { createTopic, produce, readAll } from "../../support/process/node-client.ts";
 
 setDefaultTimeout(300_000);
@@ -170,9 +165,10 @@ test("a node ends after its directory was removed, and no longer acknowledges wr
   const dataDir = join(path, "data");
   await using node = await startNode({ dataDir });
   expect((await produce(node.url, { topic: "t" }, "one")).status).toBe(200);
-  // A node that still preallocates its next segment would create files during the removal, and fail because of that job.
-  await waitUntil("the spare is ready", () => openSegments(dataDir).length === 2);
+  // A running node creates and renames files, which would make the removal itself fail.
+  process.kill(node.pid, "SIGSTOP");
   rmSync(dataDir, { recursive: true });
+  process.kill(node.pid, "SIGCONT");
 
   expect((await node.exited).code).toBe(10);
   expect(JSON.stringify(node.lines)).toContain("unmounted under the running node");

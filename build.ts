@@ -1,4 +1,4 @@
-// Compiles Ayder into one executable per target, with liburing and `src/adapters/io/crc32c.c` inside.
+// Compiles Ayder into one executable per target, with DuckDB, liburing and `src/adapters/io/crc32c.c` inside.
 //
 //   bun build.ts                          the host's target
 //   bun build.ts --target linux-x64-musl  another one; may be given more than once
@@ -13,6 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { $ } from "bun";
+import { packedDuckDb } from "./packaging/duckdb.ts";
 
 /** Processor architectures, by Bun's names, and the prefix of the tools that build C for them on this host. */
 const TOOL_PREFIX = {
@@ -95,7 +96,7 @@ export async function compile(options: {
 }): Promise<void> {
   const { entry, target, library, outfile } = options;
   const crc32cPath = isLinux(target) ? await buildCrc32c(TARGETS[target].architecture) : undefined;
-  const paths = { liburingPath: library, crc32cPath };
+  const paths = { liburingPath: library, crc32cPath, duckDbPath: await packedDuckDb(target) };
   await Bun.build({
     ...(await bundleOptions(entry, target)),
     bytecode: true,

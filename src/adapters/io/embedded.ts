@@ -5,3 +5,6 @@ export const liburingPath: string | undefined = undefined;
 
 /** The same for `crc32c.c`. */
 export const crc32cPath: string | undefined = undefined;
+
+/** Path of DuckDB's library, compressed with Zstandard; undefined when run from source or from the npm package. */
+export const duckDbPath: string | undefined = undefined;

@@ -19,7 +19,8 @@ const [first = "serve"] = argv;
 const mayAsk = argv.some((word) => /^(--help|-h|--version|-v)(=|$)/.test(word));
 if (first === QUERY_PROCESS_COMMAND) {
   (await import("./adapters/io/batch-scheduling.ts")).scheduleAsBatch();
-  await (await import("./query/runner/child/serve.ts")).serveQueries();
+  const { confineTo } = await import("./adapters/io/ffi-landlock.ts");
+  await (await import("./query/runner/child/serve.ts")).serveQueries(confineTo);
 } else if (!mayAsk && (first === "serve" || first.startsWith("-"))) {
   await serve(first === "serve" ? argv.slice(1) : argv);
 } else {

@@ -56,6 +56,7 @@ import { createNode, openTransport, tickMsOf, tickStrideOf } from "./node-option
 import { type OpenBucket, openBucket } from "./open-bucket.ts";
 import { openData, openNode, readyOrLate } from "./open-node.ts";
 import { handleSignals } from "./signals.ts";
+import { sqlSiteOf } from "./sql-site.ts";
 import { stopNode } from "./stop.ts";
 import { hasInspector, input, runningProgram } from "./surroundings.ts";
 import { startTicks } from "./ticks.ts";
@@ -87,7 +88,7 @@ export async function startNode(
   const { lock, disk } = await openData(loaded, logger);
   const config = withGeneratedToken(loaded, logger);
   const trace = new LoopTrace();
-  const { serving, shares, bucket } = await openServing(config, logger);
+  const { serving, shares, bucket } = await openServing(config, () => node, logger);
   const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);
   let isServing = false;
   const every = sharedTimer(tickMsOf(config), () => (isServing ? tickStrideOf(config, node) : 1));
@@ -113,7 +114,7 @@ export async function startNode(
   setInterval(() => renewal.check(), RENEWAL_CHECK_MS).unref();
   const deps = { logger, trace, disk, clock: systemClock(), transport, httpUrl, shares };
   let isStopping = false;
-  const node = createNode(config, deps, {
+  const node: Node = createNode(config, deps, {
     sink: serving.completions,
     bucket: bucket?.start,
     onReplaced: () => {
@@ -158,8 +159,8 @@ export async function startNode(
 }
 
 /** Creates what the listeners share, and tells it who else takes memory. */
-async function openServing(config: Config, logger: Logger) {
-  const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
+async function openServing(config: Config, node: () => Node, logger: Logger) {
+  const serving = new Serving(config, WAITING_BROKER, queriesOf(config, node, logger), logger);
   serving.queries.promisedBytes = () =>
     serving.admission.copiedBytes + serving.memoryGate.promisedBytes;
   serving.memoryGate.makeRoom = () => serving.queries.giveWay();
@@ -311,7 +312,7 @@ const createRenewal = (
     now: Date.now,
   });
 
-const queriesOf = (config: Config, logger: Logger): QueryProcesses =>
+const queriesOf = (config: Config, node: () => Node, logger: Logger): QueryProcesses =>
   new QueryProcesses({
     program: runningProgram(),
     libraryPath: input.env["LD_LIBRARY_PATH"],
@@ -319,4 +320,5 @@ const queriesOf = (config: Config, logger: Logger): QueryProcesses =>
     processesMax: config.queryProcessesMax,
     memoryBytesMax: config.queryBytesMax,
     limitBytes: config.memoryBytes,
+    sqlSite: sqlSiteOf(config.dataDir, node, logger),
   });

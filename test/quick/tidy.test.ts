@@ -182,11 +182,14 @@ describe("services", () => {
     expect(found.sort()).toEqual(FORMAT_LIMITS);
   });
 
-  test("only io/ffi-* imports bun:ffi, and only config and the program's surroundings read the environment", async () => {
+  test("only io/ffi-* and the binding of DuckDB import bun:ffi, and only config and the program's surroundings read the environment", async () => {
     const wrong: string[] = [];
     for (const file of await filesOf("**/*.ts", "src")) {
       const code = codeOf(await textOf(join("src", file)));
-      if (code.includes('"bun:ffi"') && !/^adapters\/io\/ffi-/.test(file))
+      if (
+        code.includes('"bun:ffi"') &&
+        !/^adapters\/io\/ffi-|^query\/runner\/child\/sql\/duckdb/.test(file)
+      )
         wrong.push(`${file}: bun:ffi`);
       if (
         /process\.env|Bun\.env/.test(code) &&

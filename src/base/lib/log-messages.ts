@@ -138,6 +138,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   records_missing: "No file of the log has these records",
   segment_repaired: "Repaired a damaged log file with data from a peer",
   slow_turn: "One iteration of the replication loop blocked the main thread for too long",
+  sql_not_confined:
+    "The kernel cannot fully confine SQL statements, so DuckDB's own settings guard the network, and without Landlock also the files. Use Linux 6.7 or later, and allow Landlock's system calls",
   started: "The node has started",
   starting: "The node is starting",
   stopped: "The node has stopped",

@@ -53,6 +53,7 @@ export const ERROR_CODES = [
   "disk_full",
   "records_damaged",
   "records_missing",
+  "sql_unavailable",
   "internal_error",
 ] as const;
 

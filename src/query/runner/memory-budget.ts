@@ -12,6 +12,21 @@ const CHECK_MS_MIN = 4;
 export const PROCESS_BYTES = 12 << 20;
 /** Memory that must be free for one more query to begin beside others: a new process and its first records. */
 const START_BYTES = 48 << 20;
+/** What a process takes besides DuckDB's `memory_limit`. */
+const ENGINE_BYTES = 40 << 20;
+/** With a lower `memory_limit`, ordinary statements fail instead of spilling. */
+const ENGINE_LIMIT_BYTES_MIN = 32 << 20;
+/** DuckDB does not count all of its memory, so its limit is only this share of what it may take. */
+const COUNTED_SHARE = 0.85;
+/** The least memory that is set aside for an SQL statement. */
+export const STATEMENT_BYTES_MIN = ENGINE_BYTES + ENGINE_LIMIT_BYTES_MIN;
+
+/** DuckDB's `memory_limit` in a process that may take `grantedBytes`, and has `usedBytes` from earlier requests. */
+export const engineLimitOf = (grantedBytes: number, usedBytes: number): number =>
+  Math.max(
+    ENGINE_LIMIT_BYTES_MIN,
+    Math.floor(COUNTED_SHARE * (grantedBytes - Math.max(ENGINE_BYTES, usedBytes))),
+  );
 
 /** Bytes of private memory of a process, which the kernel cannot drop; 0 when the process has ended. */
 export function privateBytes(pid: number): number {
@@ -43,10 +58,21 @@ export class MemoryBudget {
    * Whether one more query may begin.
    * @param running The bytes of each running query.
    * @param starting The number of processes that start for other queries.
+   * @param startBytes What each new query needs.
    */
-  admits(running: readonly number[], starting = 0): boolean {
+  admits(running: readonly number[], starting = 0, startBytes = START_BYTES): boolean {
     const others = running.length + starting;
-    return others === 0 || sum(running) + (starting + 1) * START_BYTES <= this.bytesFor(others + 1);
+    return others === 0 || sum(running) + (starting + 1) * startBytes <= this.bytesFor(others + 1);
+  }
+
+  /**
+   * The memory to set aside for an SQL statement that begins. DuckDB fills what it gets before it spills, so half of the free
+   * memory stays for later queries and for the node.
+   * @param running The bytes that each running query has or may take.
+   */
+  grantBeside(running: readonly number[]): number {
+    const freeBytes = this.bytesFor(running.length + 1) - sum(running);
+    return Math.max(STATEMENT_BYTES_MIN, Math.floor(freeBytes / 2));
   }
 
   /**

@@ -6,7 +6,7 @@ import { ByteWriter, decodeText, encodeText, viewOf } from "../../base/lib/bytes
 import { type Json, parseJson, writeJson } from "../../base/lib/json.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { DecodeRequest } from "./decode-request.ts";
-import type { SqlRequest } from "./sql-request.ts";
+import type { SqlEngine, SqlRequest } from "./sql-request.ts";
 import type { StreamRequest } from "./stream-request.ts";
 
 const LENGTHS_BYTES = 8;
@@ -49,7 +49,8 @@ export interface Coverage {
 
 /** A message from the node to a query process: a request to run, an answer to a `Question`, or a cancellation. */
 export type Instruction =
-  | { readonly run: SqlRequest | StreamRequest | DecodeRequest }
+  | { readonly run: SqlRequest; readonly engine: SqlEngine }
+  | { readonly run: StreamRequest | DecodeRequest }
   | { readonly answer: unknown }
   | { readonly drop: true };
 

@@ -18,4 +18,5 @@ export {
 } from "./query-processes.ts";
 export { putSlice } from "./record-chunk.ts";
 export type { PartitionRange, ReplyForm, TableSource } from "./sql-request.ts";
+export type { SqlSite } from "./sql-supplies.ts";
 export type { PageRequest, StreamDetails, StreamSource } from "./stream-request.ts";

@@ -6,12 +6,13 @@
 // steps:
 //
 // 1. The query waits for an idle or a new process. A free one goes to the tenant (scope) that runs
-//    the fewest queries. The wait counts against the query's time limit.
+//    the fewest queries. The wait counts against the query's time limit. An SQL statement first
+//    waits for DuckDB's library, and gets a share of the memory and of the disk when it begins.
 // 2. `#converse` answers the process's requests for tables and records, and passes its reply on.
 // 3. Meanwhile the timer `#check` measures the processes. It lowers the priority of a slow one, and
 //    kills one that exceeds its own limit. If all together take too much, `giveWay` kills the idle
 //    ones first, and then running ones.
-// 4. The process returns to the pool, unless it was slowed down or has grown large.
+// 4. The process returns to the pool, unless it was slowed down, has grown large, or has left files.
 //
 // A run keeps the first reason for which it was interrupted, and that chooses its refusal.
 
@@ -23,10 +24,19 @@ import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SchemasSource } from "./decode-request.ts";
-import { MemoryBudget, PROCESS_BYTES, privateBytes, sum } from "./memory-budget.ts";
+import { CLIENT_GONE, type Interruption, refusalOf } from "./interruptions.ts";
+import {
+  engineLimitOf,
+  MemoryBudget,
+  PROCESS_BYTES,
+  privateBytes,
+  STATEMENT_BYTES_MIN,
+  sum,
+} from "./memory-budget.ts";
 import type { Coverage, Instruction, Question } from "./messages.ts";
 import { QueryProcess } from "./query-process.ts";
 import type { TableSource } from "./sql-request.ts";
+import { type SqlSite, SqlSupplies } from "./sql-supplies.ts";
 
 type Asked<Kind extends Question["ask"]> = Extract<Question, { readonly ask: Kind }>;
 
@@ -67,16 +77,12 @@ export interface Ending extends Coverage {
   readonly piece: Uint8Array;
 }
 
-/**
- * Why a query ended early. `time_ms` and `memory_bytes` name the limit that it exceeded. `memory_shared`: it did not fit beside
- * other queries.
- */
-type Interruption =
-  "time_ms" | "memory_bytes" | "memory_shared" | "client_gone" | "node_stopping" | "crash";
-
 /** A query that is running, or waits for a free query process. */
 interface Run {
   readonly scope: Scope | undefined;
+  readonly isSql: boolean;
+  /** The memory and the disk space that are set aside for an SQL statement. */
+  granted: { readonly memoryBytes: number; readonly spillBytes: number };
   process: QueryProcess | undefined;
   interruption: Interruption | undefined;
   /** Ends the query's wait for a free process. */
@@ -96,6 +102,7 @@ export class QueryProcesses {
   readonly #memoryBytesMax: number;
   readonly #limitBytes: number;
   readonly #nodeBytes: () => number;
+  readonly #sql: SqlSupplies;
   /** Idle query processes, each with the timer that stops it. */
   readonly #idle = new Map<QueryProcess, ReturnType<typeof setTimeout>>();
   readonly #running = new Set<Run>();
@@ -117,6 +124,7 @@ export class QueryProcesses {
     time_ms: 0,
     memory_bytes: 0,
     memory_shared: 0,
+    disk_short: 0,
     client_gone: 0,
     node_stopping: 0,
     crash: 0,
@@ -133,6 +141,7 @@ export class QueryProcesses {
     readonly memoryBytesMax: number;
     /** Bytes of memory for the node and all its query processes together. */
     readonly limitBytes: number;
+    readonly sqlSite: SqlSite;
     /** For tests: replaces the measurement of the node's own memory. */
     readonly nodeBytes?: () => number;
   }) {
@@ -142,6 +151,7 @@ export class QueryProcesses {
     this.#processesMax = options.processesMax;
     this.#memoryBytesMax = options.memoryBytesMax;
     this.#limitBytes = options.limitBytes;
+    this.#sql = new SqlSupplies(options.sqlSite);
     this.#nodeBytes = options.nodeBytes ?? (() => privateBytes(process.pid));
   }
 
@@ -160,9 +170,11 @@ export class QueryProcesses {
     return this.#size === 0 ? 0 : this.#lastBytes;
   }
 
-  /** The memory that killed processes still have. Nothing can free it sooner, so all other work must leave room for it. */
+  /** The memory of killed processes, and of DuckDB's file. Nothing can free it now, so all other work must leave room for it. */
   get lingeringBytes(): number {
-    return sum([...this.#existing].map(({ lingeringBytes }) => lingeringBytes));
+    return (
+      this.#sql.pinnedBytes + sum([...this.#existing].map(({ lingeringBytes }) => lingeringBytes))
+    );
   }
 
   /** Measures the memory of the node's own process and of all query processes, and how much these may take now. */
@@ -190,12 +202,17 @@ export class QueryProcesses {
 
   /** What one query could take without other queries and requests. */
   get #aloneBytes(): number {
-    return new MemoryBudget(this.#limitBytes, this.#nodeBytes()).bytesFor(1);
+    return new MemoryBudget(this.#limitBytes, this.#nodeBytes() + this.#sql.pinnedBytes).bytesFor(
+      1,
+    );
   }
 
   /** Whether there is memory for one more query. A query that would run alone always begins. */
-  #hasRoom(): boolean {
-    return this.#running.size === 0 || this.#budget().admits(bytesOf(this.#alive));
+  #hasRoom(starting = 0): boolean {
+    if (this.#running.size + starting === 0) return true;
+    const hasSql = this.#waiting.values().some(({ isSql }) => isSql);
+    const startBytes = hasSql ? STATEMENT_BYTES_MIN : undefined;
+    return this.#budget().admits(claimsOf(this.#alive), starting, startBytes);
   }
 
   /** Number of query processes: idle, running or starting. */
@@ -209,6 +226,8 @@ export class QueryProcesses {
     this.#queries += 1;
     const run: Run = {
       scope: query.scope,
+      isSql: query.request.kind === "sql",
+      granted: { memoryBytes: 0, spillBytes: 0 },
       process: undefined,
       interruption: undefined,
       wake: () => undefined,
@@ -221,17 +240,24 @@ export class QueryProcesses {
     signal.addEventListener("abort", leave);
     if (signal.aborted) leave();
     try {
+      const library = run.isSql ? await this.#libraryFor(run) : succeed("");
+      if (!library.ok) return library;
       await this.#takeProcess(run);
       const { process } = run;
       if (process !== undefined) {
-        const outcome = await this.#converse(process, query, () => {
+        const first = await this.#instructionOf(query, run, process, library.value);
+        if (!first.ok) return first;
+        const outcome = await this.#converse(process, first.value, query, () => {
           clearTimeout(late);
           late = interruptAfter(limits.STREAM_STALL_MS);
         });
+        if (run.isSql && !(await this.#sql.isClean(process))) process.kill();
         if (outcome !== undefined) return outcome;
         await this.#explainEnd(run, process);
       }
-      return fail(this.#refusalOf(run.interruption ?? "crash", timeMsMax, run.bytesMax));
+      const interruption = run.interruption ?? "crash";
+      this.#interrupted[interruption] += 1;
+      return fail(refusalOf(interruption, { ...run, timeMsMax }));
     } catch (error) {
       // Kill the query process, which would otherwise keep waiting for the node's answer.
       run.process?.kill();
@@ -249,6 +275,37 @@ export class QueryProcesses {
     for (const run of [...this.#waiting, ...this.#running]) this.#interrupt(run, "node_stopping");
     this.#killIdle();
     for (const process of this.#starting) process.kill();
+    this.#sql.removeAll();
+  }
+
+  /** Waits for the path of DuckDB's library. It is empty if the run is interrupted first. */
+  #libraryFor(run: Run): Promise<Result<string, Refusal>> {
+    return new Promise((resolve) => {
+      run.wake = () => resolve(succeed(""));
+      const memoryBytes = () => this.#budget().bytesFor(1) - sum(claimsOf(this.#alive));
+      void this.#sql.library(() => memoryBytes() - STATEMENT_BYTES_MIN).then(resolve);
+    });
+  }
+
+  /** The message that begins a query. */
+  async #instructionOf(
+    { request }: Query,
+    { granted }: Run,
+    process: QueryProcess,
+    library: string,
+  ): Promise<Result<Instruction, Refusal>> {
+    if (request.kind !== "sql") return succeed({ run: request });
+    const directory = await this.#sql.directoryOf(process);
+    // The process may have exited before its directory existed.
+    if (!this.#existing.has(process)) this.#sql.remove(process);
+    if (!directory.ok) return directory;
+    const engine = {
+      library,
+      spillDirectory: directory.value,
+      spillBytesMax: granted.spillBytes,
+      memoryBytesMax: engineLimitOf(granted.memoryBytes, process.memoryBytes),
+    };
+    return succeed({ run: request, engine });
   }
 
   #killIdle(): void {
@@ -265,13 +322,14 @@ export class QueryProcesses {
    */
   async #converse(
     process: QueryProcess,
+    first: Instruction,
     { request, details, host }: Query,
     onResult: () => void,
   ): Promise<Result<Ending, Refusal> | undefined> {
     // Only the JSON reply of a query or join is complete before it is sent. SQL and NDJSON replies are streamed.
     let isResultAhead = "isLines" in request && !request.isLines;
     if (details !== undefined) process.body.raw(encodeText(details));
-    let instruction: Instruction = { run: request };
+    let instruction = first;
     for (;;) {
       const message = await process.ask(instruction);
       if (message === undefined) return undefined;
@@ -305,28 +363,6 @@ export class QueryProcesses {
     // The kernel's out-of-memory killer sends SIGKILL.
     run.interruption = ending.signal === "SIGKILL" ? "memory_bytes" : "crash";
     this.#logger.warn("query_process_ended", ending);
-  }
-
-  #refusalOf(interruption: Interruption, timeMsMax: number, bytesMax: number): Refusal {
-    this.#interrupted[interruption] += 1;
-    switch (interruption) {
-      case "time_ms":
-        return limitExceeded("time_ms", timeMsMax, "milliseconds");
-      case "memory_bytes":
-        return limitExceeded("memory_bytes", bytesMax, "bytes of memory");
-      case "memory_shared":
-        return refuse(
-          "overloaded",
-          `Running queries need more than the ${bytesMax} bytes of memory that they share: try again when fewer run`,
-          { retry_after: 1 },
-        );
-      case "client_gone":
-        return CLIENT_GONE;
-      case "node_stopping":
-        return refuse("not_ready", "Node is stopping");
-      case "crash":
-        return refuse("internal_error", "The process that ran the query crashed");
-    }
   }
 
   /** Assigns a child process to a query. Waits when no process is free, or no memory. */
@@ -368,11 +404,12 @@ export class QueryProcesses {
   #startProcess(): void {
     const isNeeded = this.#waiting.size > this.#starting.size;
     if (!isNeeded || this.#isStopped || this.#size >= this.#processesMax) return;
-    if (!this.#budget().admits(bytesOf(this.#alive), this.#starting.size)) return;
+    if (!this.#hasRoom(this.#starting.size)) return;
     try {
-      const process = new QueryProcess(this.#program, this.#libraryPath, () =>
-        this.#existing.delete(process),
-      );
+      const process = new QueryProcess(this.#program, this.#libraryPath, () => {
+        this.#existing.delete(process);
+        this.#sql.remove(process);
+      });
       this.#existing.add(process);
       this.#starting.add(process);
       process.hasStarted().then((hasStarted) => {
@@ -415,6 +452,14 @@ export class QueryProcesses {
   }
 
   #begin(run: Run, process: QueryProcess): void {
+    if (run.isSql) {
+      const others = this.#alive;
+      const spillBytes = sum(others.map(({ granted }) => granted.spillBytes));
+      run.granted = {
+        memoryBytes: Math.min(this.#memoryBytesMax, this.#budget().grantBeside(claimsOf(others))),
+        spillBytes: this.#sql.spillBytesBeside(spillBytes),
+      };
+    }
     run.process = process;
     run.startMs = performance.now();
     this.#running.add(run);
@@ -449,7 +494,7 @@ export class QueryProcesses {
     this.#watch = { atMs, timer: setTimeout(() => this.#check(), checkIntervalMs).unref() };
   }
 
-  /** Lowers the priority of long-running query processes, enforces the memory limits, and lets a waiting query begin. */
+  /** Lowers the priority of long-running query processes, enforces the limits of memory and disk, and lets a waiting query begin. */
   #check(): void {
     this.#watch = undefined;
     const slowMs = performance.now() - limits.QUERY_QUICK_MS;
@@ -457,6 +502,7 @@ export class QueryProcesses {
       if (run.startMs < slowMs) run.process?.slowDown();
       if ((run.process?.memoryBytes ?? 0) > this.#memoryBytesMax)
         this.#interrupt(run, "memory_bytes");
+      if (run.granted.spillBytes > 0 && this.#sql.isDiskShort) this.#interrupt(run, "disk_short");
     }
     this.giveWay();
     this.#admit();
@@ -487,15 +533,11 @@ export class QueryProcesses {
 const bytesOf = (runs: readonly Run[]): number[] =>
   runs.map((run) => run.process?.memoryBytes ?? 0);
 
+/** The memory that each query has, or that is set aside for it. */
+const claimsOf = (runs: readonly Run[]): number[] =>
+  runs.map((run) => Math.max(run.granted.memoryBytes, run.process?.memoryBytes ?? 0));
+
 const ignore = (): void => undefined;
-
-const CLIENT_GONE = refuse("timeout", "Client has disconnected");
-
-const limitExceeded = (limit: "time_ms" | "memory_bytes", max: number, unit: string): Refusal =>
-  refuse("limit_exceeded", `Request needs more than ${max} ${unit}: request less at once`, {
-    limit,
-    max,
-  });
 
 async function answerOf(
   question: Exclude<Question, Asked<"end" | "start">>,

@@ -1,5 +1,6 @@
 // An SQL statement as the node hands it to a query process, and the offset ranges from which the process loads its tables.
 
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Decoders } from "../operators/mod.ts";
 
 /** The output formats of a query result. */
@@ -15,6 +16,28 @@ export interface SqlRequest {
   readonly keepsFormulas?: boolean;
   /** Maximum bytes of memory that the tables of the SQL statement may take. */
   readonly tableBytesMax: number;
+}
+
+/** What DuckDB may use for one statement. */
+export interface SqlEngine {
+  /** A path of DuckDB's library that the query process can load. */
+  readonly library: string;
+  /** It exists, is empty, and stays the same for a process. A process that leaves a file in it is not used again. */
+  readonly spillDirectory: string;
+  /** 0 if the disk has no space to spare. */
+  readonly spillBytesMax: number;
+  /** DuckDB's `memory_limit`. */
+  readonly memoryBytesMax: number;
+}
+
+/** The refusal of a statement that needs too much time or memory. */
+export function statementTooLarge(limit: "time_ms" | "memory_bytes", max: number): Refusal {
+  const narrow = "narrow it with since, from_offsets or records_max";
+  const message =
+    limit === "time_ms"
+      ? `Statement needs more than ${max} milliseconds: ${narrow}, or raise timeout_ms`
+      : `Statement needs more than ${max} bytes of memory: ${narrow}`;
+  return refuse("limit_exceeded", message, { limit, max });
 }
 
 /** An offset range of a partition: `from` is inclusive, `to` is exclusive. */

@@ -72,6 +72,7 @@ const TABLE: Readonly<
   disk_full: spec(507, "Disk is full: the node serves reads only"),
   records_damaged: spec(500, "Records are damaged on the disk"),
   records_missing: spec(500, "Records are missing from the bucket"),
+  sql_unavailable: spec(501, "Node cannot run SQL"),
   internal_error: spec(500, "Node failed to handle the request"),
 };
 

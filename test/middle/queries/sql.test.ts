@@ -95,7 +95,9 @@ test("a process knows no secret of the node and has none of its files open", asy
 
   expect(environment).toEqual(["BUN_FEATURE_FLAG_NO_ORPHANS=1"]);
   expect(readlinkSync(`/proc/${pid}/cwd`)).toBe("/");
-  expect(files.filter((file) => file.startsWith("/") && !/^\/(dev|proc)\//.test(file))).toEqual([]);
+  expect(files.filter((file) => file.startsWith("/") && !/^\/(dev|proc|sys)\//.test(file))).toEqual(
+    [],
+  );
   expect(readFileSync(`/proc/${pid}/cmdline`, "utf8")).not.toContain(SECRET);
 }, 300_000);
 

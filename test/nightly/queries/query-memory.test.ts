@@ -7,6 +7,7 @@ import { DatabaseImage } from "../../../src/query/runner/child/database-image.ts
 import { openDatabase } from "../../../src/query/runner/child/sql-statement.ts";
 import { type QueryHost, QueryProcesses } from "../../../src/query/runner/mod.ts";
 import { program, waitUntil } from "../../support/process/node.ts";
+import { temporarySqlSite } from "../../support/process/sql-site.ts";
 
 const MIB = 1 << 20;
 /** This process is the node, but its real memory changes whenever it collects the garbage of earlier test files. */
@@ -25,6 +26,7 @@ function poolWith(mib: number) {
     processesMax: 4,
     memoryBytesMax: 4096 * MIB,
     limitBytes: NODE_BYTES + mib * MIB,
+    sqlSite: temporarySqlSite(),
     nodeBytes: () => NODE_BYTES,
   });
   /** Sorts so many megabytes, and holds them until `send` resolves. */

@@ -15,6 +15,7 @@ import { Serving } from "../../../src/server/serving/serving.ts";
 import { assertMayStartNodes } from "../../tiers.ts";
 import { singleNodeThreads } from "../process/http-threads.ts";
 import { program } from "../process/node.ts";
+import { temporarySqlSite } from "../process/sql-site.ts";
 import type { SimDisk } from "./disk.ts";
 import { SimNode, type SimNodeOptions, simDisk, TestClock } from "./node.ts";
 
@@ -67,6 +68,7 @@ export async function startHttpNode(
     processesMax: config.queryProcessesMax,
     memoryBytesMax: config.queryBytesMax,
     limitBytes: config.memoryBytes,
+    sqlSite: temporarySqlSite(),
   });
   const serving = new Serving(config, WAITING_BROKER, queries, logger);
   const monitor: Monitor = new Monitor({

@@ -4,7 +4,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { writeJson } from "../../../base/lib/json.ts";
 import { skippedNotes } from "../../../base/lib/skipped-notes.ts";
 import type { Coverage } from "../messages.ts";
-import type { SqlRequest } from "../sql-request.ts";
+import type { SqlEngine, SqlRequest } from "../sql-request.ts";
 import { shownOf } from "./fields/tables.ts";
 import { withTypedComparisons } from "./fields/typed-comparisons.ts";
 import type { NodeChannel } from "./node-channel.ts";
@@ -20,7 +20,11 @@ import { warningsByValues } from "./sql-warnings.ts";
 import { wordsOf } from "./sql-words.ts";
 
 /** Runs an SQL statement. The last rows stay in `node.body`, for the caller to send. */
-export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Coverage> {
+export async function runSql(
+  node: NodeChannel,
+  request: SqlRequest,
+  _engine: SqlEngine,
+): Promise<Coverage> {
   const startMs = performance.now();
   const loaded = await loadTables(node, markTopics(request.sql), request.tableBytesMax);
   const { covers, stats: tables, hugeIntegers } = loaded;

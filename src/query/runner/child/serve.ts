@@ -1,22 +1,26 @@
-// The main loop of a process that runs queries for a node. It knows neither tokens nor the data directory, and gets records
-// only by asking the node.
+// The main loop of a process that runs queries for a node. It knows no tokens, and gets records only by asking the node.
+// Before its first SQL statement, it gives up the network and all files but those in its spill directory.
 
 import { writeFileSync } from "node:fs";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { refuse } from "../../../base/model/errors.ts";
-import type { DecodeRequest } from "../decode-request.ts";
-import type { Coverage } from "../messages.ts";
-import type { SqlRequest } from "../sql-request.ts";
-import type { StreamRequest } from "../stream-request.ts";
+import { loadDecoders } from "../../operators/mod.ts";
+import type { Coverage, Instruction } from "../messages.ts";
+import type { SqlEngine } from "../sql-request.ts";
 import { Dropped, NodeChannel } from "./node-channel.ts";
 import { Refused } from "./refused.ts";
 import { runDecode } from "./run-decode.ts";
 import { runJoin } from "./run-join.ts";
 import { runQuery } from "./run-query.ts";
 import { runSql } from "./run-sql.ts";
+import { loadDuckDb } from "./sql/duckdb.ts";
 
-/** The main loop of a query process: runs one request after the other, until the node closes the connection. */
-export async function serveQueries(): Promise<never> {
+/**
+ * The main loop of a query process: runs one request after the other, until the node closes the connection.
+ * @param confineTo Denies this process everything outside a directory.
+ */
+export async function serveQueries(confineTo: (directory: string) => void): Promise<never> {
+  let isConfined = false;
   offerToBeKilled();
   const node = new NodeChannel();
   node.send({ ask: "start" });
@@ -25,7 +29,12 @@ export async function serveQueries(): Promise<never> {
     // Ignore a late cancellation of a query that has already ended.
     if (!("run" in head)) continue;
     try {
-      node.send({ ask: "end", ...(await run(node, head.run, body)) });
+      if ("engine" in head && !isConfined) {
+        await loadCode(head.engine);
+        confineTo(head.engine.spillDirectory);
+        isConfined = true;
+      }
+      node.send({ ask: "end", ...(await run(node, head, body)) });
     } catch (error) {
       if (error instanceof Dropped) continue;
       if (error instanceof Refused) node.fail({ ask: "end", refusal: error.refusal });
@@ -40,12 +49,24 @@ export async function serveQueries(): Promise<never> {
   }
 }
 
+/** Loads all code that lies in files, which a confined process cannot read. */
+async function loadCode({ library }: SqlEngine): Promise<void> {
+  if (!Bun.isStandaloneExecutable) await loadDecoders();
+  try {
+    loadDuckDb(library);
+  } catch (error) {
+    const message = `Cannot load DuckDB, which needs libstdc++, libgcc_s, and glibc 2.25 or musl. Install libstdc++6 on Debian and Ubuntu, or libstdc++ on Alpine and Fedora. ${(error as Error).message}`;
+    throw new Refused(refuse("sql_unavailable", message));
+  }
+}
+
 async function run(
   node: NodeChannel,
-  request: SqlRequest | StreamRequest | DecodeRequest,
+  instruction: Extract<Instruction, { readonly run: unknown }>,
   body: Uint8Array,
 ): Promise<Coverage> {
-  if (request.kind === "sql") return await runSql(node, request);
+  if ("engine" in instruction) return await runSql(node, instruction.run, instruction.engine);
+  const request = instruction.run;
   if (request.kind === "decode") await runDecode(node, request, body);
   else await (request.kind === "query" ? runQuery : runJoin)(node, request, body);
   return {};

@@ -45,6 +45,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
         time_ms: 2,
         memory_bytes: 0,
         memory_shared: 0,
+        disk_short: 0,
         client_gone: 0,
         node_stopping: 0,
         crash: 0,

@@ -24,7 +24,7 @@ export interface SqlEngine {
   readonly library: string;
   /** It exists, is empty, and stays the same for a process. A process that leaves a file in it is not used again. */
   readonly spillDirectory: string;
-  /** 0 if the disk has no space to spare. */
+  /** DuckDB's `max_temp_directory_size`, which may be 0. It works only through `set`: as an option of opening, it is ignored. */
   readonly spillBytesMax: number;
   /** DuckDB's `memory_limit`. */
   readonly memoryBytesMax: number;

@@ -1,12 +1,13 @@
 // Finds DuckDB's library for the query processes. A binary carries it compressed, and unpacks it into a file without a name,
 // which the node holds open. A run from source or from the npm package uses the file of DuckDB's own package.
+//
+// The compressed form is a row of pieces, each of them:  length u32 | Zstandard frame
 
 import { closeSync, constants, fdatasync, readFileSync, write } from "node:fs";
 import { access, mkdir, open, rm } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { createZstdDecompress } from "node:zlib";
 import { duckDbPath } from "./embedded.ts";
 import { loadLibc } from "./ffi-libc.ts";
 import { errnoName } from "./file-errors.ts";
@@ -14,9 +15,7 @@ import { DIRECTORY_MODE } from "./files.ts";
 
 /** No target's library is larger. */
 const LIBRARY_BYTES_MAX = 112 << 20;
-const PIECE_BYTES = 1 << 20;
-/** A sync of the log may have to wait for other files' unwritten pages, so these stay few. */
-const PIECES_PER_SYNC = 8;
+const LENGTH_BYTES = 4;
 
 /** A library that other processes of this user can load while this one runs. */
 export interface SharedLibrary {
@@ -101,13 +100,20 @@ const pathOf = (descriptor: number): string => `/proc/${process.pid}/fd/${descri
 
 /** Returns the number of bytes that it wrote. */
 async function unpack(packed: string, descriptor: number): Promise<number> {
-  const pieces = createZstdDecompress({ chunkSize: PIECE_BYTES });
-  let [bytes, count] = [0, 0];
-  for await (const piece of pieces.end(await Bun.file(packed).bytes())) {
-    for (let at = 0; at < piece.length; )
-      at += (await promisify(write)(descriptor, piece, at)).bytesWritten;
+  const file = Bun.file(packed);
+  let bytes = 0;
+  for (let at = 0; at < file.size; ) {
+    const start = at + LENGTH_BYTES;
+    at = start + new DataView(await file.slice(at, start).arrayBuffer()).getUint32(0, true);
+    const frame = await file.slice(start, at).arrayBuffer();
+    const piece = await Bun.zstdDecompress(frame);
+    for (let done = 0; done < piece.length; )
+      done += (await promisify(write)(descriptor, piece, done)).bytesWritten;
     bytes += piece.length;
-    if (++count % PIECES_PER_SYNC === 0) await promisify(fdatasync)(descriptor);
+    // Left to the garbage collector, these would add up to 60 MB, which a small node does not have.
+    for (const buffer of [frame, piece.buffer as ArrayBuffer]) buffer.transfer(0);
+    // A sync of the log may have to wait for the unwritten pages of other files.
+    await promisify(fdatasync)(descriptor);
   }
   return bytes;
 }

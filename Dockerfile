@@ -12,7 +12,7 @@ RUN apt-get update \
  && apt-get install -y --no-install-recommends gcc libc6-dev make ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
-# The packages first: they change less often than the sources.
+# The packages first: they change less often than the sources. `build.ts` fetches DuckDB's library for its target.
 COPY package.json bun.lock bunfig.toml ./
 RUN bun install --frozen-lockfile --ignore-scripts --omit=optional
 COPY tsconfig.json build.ts ./
@@ -25,6 +25,7 @@ ARG AYDER_COMMIT
 RUN bun build.ts && mv dist/ayder-linux-* /usr/local/bin/ayder \
  && bun packaging/third-party.ts /notices && cp LICENSE /notices
 
+# It has libstdc++ and libgcc_s, which DuckDB needs.
 FROM debian:trixie-slim
 RUN useradd --system --uid 10001 --user-group --no-create-home --home-dir /data ayder \
  && install --directory --owner=ayder --group=ayder --mode=0700 /data

@@ -100,7 +100,7 @@ Version: ${version}
 Architecture: ${architecture}
 Maintainer: ${MAINTAINER}
 Installed-Size: ${kilobytes}
-Depends: adduser, libc6 (>= 2.17), procps
+Depends: adduser, libc6 (>= 2.25), libgcc-s1 | libgcc1, libstdc++6 (>= 6), procps
 Section: database
 Priority: optional${homepage()}
 Description: durable event log over HTTP

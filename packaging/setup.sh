@@ -15,7 +15,7 @@ unpack_bun() { works $bun || node node_modules/bun/install.js; }
 
 # A clone that has the tools keeps them: a shorter list could replace a package that they share with the node.
 if [ "${1-}" = --node ] && [ ! -e node_modules/.bin/tsc ]; then
-  [ -e $bun ] || echo "Installing Bun and the libraries of a node into node_modules (about 160 MB, only once)" >&2
+  [ -e $bun ] || echo "Installing Bun and the libraries of a node into node_modules (about 250 MB, only once)" >&2
   set -- packaging/node-packages.ts
 else
   [ -e node_modules/.bin/tsc ] || echo "Installing the tools for builds and tests into node_modules (about 570 MB, only once)" >&2

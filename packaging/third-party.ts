@@ -51,10 +51,11 @@ export async function writeThirdParty(
 /** What the executables contain. One that was built without liburing has less. */
 export const executableComponents = async (): Promise<Component[]> => [
   bunComponent(),
+  duckDbComponent(),
   ...(await programComponents()),
 ];
 
-/** What the program contains besides its runtime: liburing, and the packages of the node, its workers and its pages. */
+/** What the program contains besides its runtime and DuckDB: liburing, and the packages of the node, its workers and its pages. */
 export async function programComponents(): Promise<Component[]> {
   const liburing: Component = {
     name: "liburing",
@@ -142,6 +143,21 @@ To run Ayder with a Bun that you have linked yourself, run \`bun src/main.ts\` i
       read(TEXTS, "LGPL-2.1.txt"),
     ],
     parts: ["JavaScriptCore", ...linked],
+  };
+}
+
+/** The SQL engine. Its npm package lacks the licences of the libraries in the folder `third_party` of its sources. */
+function duckDbComponent(): Component {
+  const bindings = npmComponent(join(ROOT, "node_modules/@duckdb/node-bindings"), []);
+  const version = bindings.version.replace(/-r\.\d+$/, "");
+  const parts = read(TEXTS, "duckdb-parts.txt");
+  return {
+    name: "duckdb",
+    version,
+    purl: `pkg:github/duckdb/duckdb@v${version}`,
+    license: bindings.license,
+    texts: [...bindings.texts, parts],
+    parts: [...parts.matchAll(/^--- (\w+) ---$/gm)].map(([, name = ""]) => name),
   };
 }
 

@@ -290,7 +290,7 @@ expect 'a transaction with a failed condition is refused' 409 '.failed.expect ==
 read_from out 0; expect 'a refused transaction has no effect' 200 '.count == 1 and .messages[0].value == "made"'
 ask GET "/broker/consume/$run.in/g/0?consistency=linearizable"; expect 'the transaction has committed the offset' 200 '.committed_offset == 2 and .count == 0'
 
-# Query and join, across formats.
+# Query, SQL and join, across formats.
 if [ "${QUERIES:-1}" = 1 ]; then
   topic left; topic right
   printf '{"uid":1,"name":"Ann","score":95}\n{"uid":2,"name":"Bob","score":"40"}\n{"uid":3,"name":"Cid","score":90}\nno json\n' >"$work/batch"
@@ -301,6 +301,8 @@ if [ "${QUERIES:-1}" = 1 ]; then
     \"aggregate\":{\"measures\":[{\"op\":\"count\"},{\"op\":\"sum\",\"field\":\"score\"}]},\"transform\":{\"left_fields\":[\"name\"],\"emit_rows\":10}}"
   expect 'a query filters, projects and adds up' 200 \
     '.rows == [{"name":"Ann"},{"name":"Cid"}] and .aggregates[0].count == 2 and .aggregates[0].sum_score == 185 and .stats.skipped == 1'
+  post '/broker/sql?consistency=linearizable' "select count(name), max(name) from \"$run.left\""
+  expect 'an SQL statement reads a topic' 200 '.rows == [[3,"Cid"]]'
   avro='{"type":"record","name":"User","fields":[{"name":"uid","type":"long"},{"name":"name","type":"string"}]}'
   proto='syntax = "proto3"; message Item { int64 user_id = 1; string item = 2; }'
   jq -n --arg left "$run.left" --arg right "$run.right" --arg avro "$avro" --arg proto "$proto" '{

@@ -29,13 +29,13 @@ way_of() {
   *musl*)
     architecture=${1#linux-} architecture=${architecture%-musl}
     case $architecture in
-    x64) needs='gcc nm'; [ -e /lib/ld-musl-x86_64.so.1 ] || lacking='the package musl' ;;
-    *) needs='aarch64-linux-gnu-gcc nm apt-get dpkg-deb' ;;
+    x64) needs=python3; [ -e /lib/ld-musl-x86_64.so.1 ] || lacking='the package musl' ;;
+    *) needs='python3 apt-get dpkg-deb' ;;
     esac
     for tool in $needs; do command -v "$tool" >/dev/null || lacking="$lacking $tool"; done
     [ -z "$lacking" ] || return
     root=$work/root-$architecture
-    sh test/support/musl/root.sh "$architecture" "$run" "$root" >"$work/root.log" 2>&1 ||
+    sh test/support/musl/root.sh "$architecture" "$root" >"$work/root.log" 2>&1 ||
       { lacking="a root for musl: $(tail -n 1 "$work/root.log")"; return; }
     case $architecture in
     x64) run="LD_LIBRARY_PATH=$root/lib $run" ;;

@@ -45,8 +45,14 @@ test("the executables' files name the runtime and the packages of the node, work
     expect(sbom).toContain(`"pkg:npm/${name}@${versions[name]}"`);
     expect(notices).toContain(`\n${name} ${versions[name]} (`);
   }
-  for (const part of ["liburing", "boringssl", "react-dom"]) expect(sbom).toContain(`"${part}"`);
-  for (const text of ["SmartBear", "Jens Axboe", "GNU LIBRARY GENERAL PUBLIC LICENSE"])
+  for (const part of ["liburing", "duckdb", "re2", "boringssl", "react-dom"])
+    expect(sbom).toContain(`"${part}"`);
+  for (const text of [
+    "SmartBear",
+    "Jens Axboe",
+    "Stichting DuckDB",
+    "GNU LIBRARY GENERAL PUBLIC LICENSE",
+  ])
     expect(notices).toContain(text);
   expect(sbom).not.toContain("kafkajs");
 });

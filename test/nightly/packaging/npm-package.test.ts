@@ -106,13 +106,19 @@ describe.if(hasNpm)("the npm package", () => {
         await Bun.write(join(folder, "bunfig.toml"), 'preload = ["./absent.ts"]\n');
       }, INSTALL_MS);
 
-      test("installs built files and Bun, and nothing else", () => {
+      test("installs built files, Bun and DuckDB, and nothing else", () => {
         const visible = (path: string): string[] =>
           readdirSync(join(folder, path))
             .filter((file) => !file.startsWith("."))
             .sort();
 
-        expect(visible("node_modules")).toEqual(["@oven", "ayder", "bun"]);
+        expect(visible("node_modules")).toEqual([
+          "@duckdb",
+          "@oven",
+          "ayder",
+          "bun",
+          "detect-libc",
+        ]);
         expect(visible("node_modules/ayder")).toEqual([
           "LICENSE",
           "README.md",
@@ -239,7 +245,7 @@ test.if(hasNpm && hasGit)(
     });
     expect(await first.stderr.text()).toStartWith("Installing Bun and the libraries of a node");
     expect(await first.stdout.text()).toBe(`${packageFile.version}\n`);
-    expect(await megabytes()).toBeLessThan(180);
+    expect(await megabytes()).toBeLessThan(275);
     const lock = await Bun.file(join(clone, "bun.lock")).text();
     expect((await versions()).filter((one) => !lock.includes(`["${one}"`))).toEqual([]);
     expect(await run(clone, version)).toBe(packageFile.version);
@@ -251,6 +257,8 @@ test.if(hasNpm && hasGit)(
       using node = await serve(clone, command);
       for (const path of ["/console/console.js", "/docs", "/openapi.json", "/metrics"])
         expect([path, (await node.call(path)).status]).toEqual([path, 200]);
+      const answer = await node.call("/broker/sql", "select 7");
+      expect(await answer.json()).toMatchObject({ rows: [[7]] });
       const blocks = blocksOf(await Bun.file(join(clone, "README.md")).text());
       const program = blocks.find(({ kind }) => kind === "js")?.body ?? "";
       const local = program.replace("localhost:1109", `127.0.0.1:${node.port}`);

@@ -3,8 +3,9 @@
 
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { $ } from "bun";
+import { packedDuckDb } from "../../../packaging/duckdb.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
 const PROGRAMS = ["sh", "cat", "cp", "mv", "rm", "uname", "install", "setpriv", "useradd"];
@@ -61,6 +62,8 @@ export async function buildImage(dockerfile: string, work: string): Promise<Imag
   return { root, config: Docker.config };
 }
 
+const CXX_LIBRARY = /\/\S+\/lib(stdc\+\+|gcc_s)\.so\S*/g;
+
 /** Creates the files of the stand-in for the image `base` in the folder `root`. */
 async function fillBase(base: string, root: string): Promise<void> {
   const copy = (from: string, to: string) => cpSync(from, join(root, to), { dereference: true });
@@ -83,12 +86,17 @@ async function fillBase(base: string, root: string): Promise<void> {
   if (base.startsWith("oven/bun:")) {
     if (!base.includes(`:${Bun.version}-`)) throw new Error(`${base} is not Bun ${Bun.version}`);
     copy(process.execPath, "usr/local/bin/bun");
+    // The build has no network, so it must find musl's runtime and library in the caches.
+    await run(process.execPath, "build.ts", "--target", `linux-${process.arch}-musl`);
+    const packed = await packedDuckDb(`linux-${process.arch}-musl`);
+    copy(packed, `build/dist/${basename(packed)}`);
     const liburing = `dist/liburing-${process.arch}.so`;
     if (existsSync(join(ROOT, liburing))) copy(join(ROOT, liburing), `build/${liburing}`);
   } else if (base.startsWith("alpine:")) {
-    // The executable tells which functions the stand-in for libstdc++ needs.
-    const target = `linux-${process.arch}-musl`;
-    await run(process.execPath, "build.ts", "--target", target);
-    await run("sh", "test/support/musl/root.sh", process.arch, `dist/ayder-${target}`, root);
+    await run("sh", "test/support/musl/root.sh", process.arch, root);
+  } else {
+    // Debian's image has these for apt, which needs what DuckDB needs.
+    for (const path of (await run("ldd", "/usr/bin/apt-get")).match(CXX_LIBRARY) ?? [])
+      copy(path, path);
   }
 }

@@ -306,7 +306,7 @@ if [ "${QUERIES:-1}" = 1 ]; then
   avro='{"type":"record","name":"User","fields":[{"name":"uid","type":"long"},{"name":"name","type":"string"}]}'
   proto='syntax = "proto3"; message Item { int64 user_id = 1; string item = 2; }'
   jq -n --arg left "$run.left" --arg right "$run.right" --arg avro "$avro" --arg proto "$proto" '{
-    left: {topic: $left, offset: 0, decode: {type: "avro", encoding: "json", schema_text: $avro}},
+    left: {topic: $left, offset: 0, decode: {type: "avro", encoding: "json", schema_text: $avro, on_error: "skip"}},
     right: {topic: $right, offset: 0, decode: {type: "proto", encoding: "json", schema_text: $proto}},
     on: {left_key: "uid", right_key: "user_id"}, join: {type: "left"}, window: {size_ms: 3600000},
     emit: {left_fields: ["name"], right_fields: ["item"]}}' >"$work/join"

@@ -28,17 +28,19 @@ way_of() {
   case $1 in
   *musl*)
     architecture=${1#linux-} architecture=${architecture%-musl}
-    case $architecture in
-    x64) needs=python3; [ -e /lib/ld-musl-x86_64.so.1 ] || lacking='the package musl' ;;
-    *) needs='python3 apt-get dpkg-deb' ;;
-    esac
-    for tool in $needs; do command -v "$tool" >/dev/null || lacking="$lacking $tool"; done
+    loader=/lib/ld-musl-x86_64.so.1
+    [ "$architecture" != x64 ] || [ -e $loader ] || lacking='the package musl'
+    for tool in python3 apt-get dpkg-deb unshare; do command -v "$tool" >/dev/null || lacking="$lacking $tool"; done
     [ -z "$lacking" ] || return
     root=$work/root-$architecture
     sh test/support/musl/root.sh "$architecture" "$root" >"$work/root.log" 2>&1 ||
       { lacking="a root for musl: $(tail -n 1 "$work/root.log")"; return; }
     case $architecture in
-    x64) run="LD_LIBRARY_PATH=$root/lib $run" ;;
+    x64)
+      # The binary names its loader by this path. Only the node's own mount namespace sees the newer one there.
+      echo "mount --bind $root$loader $loader && LD_LIBRARY_PATH=$root/lib exec \"\$@\"" >"$root/enter"
+      run="unshare --map-root-user --mount sh $root/enter $run"
+      ;;
     *) run="qemu-aarch64-static -L $root $run" ;;
     esac
     ;;

@@ -14,7 +14,7 @@ setDefaultTimeout(900_000);
 
 /** The tools needed to run the executable of each build target. All other tests run the executable for this machine. */
 const TARGETS: Readonly<Record<string, readonly string[]>> = {
-  "linux-x64-musl": ["curl", "python3", "musl-gcc"],
+  "linux-x64-musl": ["curl", "python3", "dpkg-deb", "unshare", "musl-gcc"],
   "linux-arm64": ["curl", "qemu-aarch64-static"],
   "linux-arm64-musl": ["curl", "qemu-aarch64-static", "python3", "dpkg-deb"],
 };

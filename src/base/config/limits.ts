@@ -162,10 +162,6 @@ export const STREAM_READ_BYTES = 65_536;
 export const STREAM_SOURCE_BYTES = 1_048_576;
 /** Milliseconds in which the client of a query must accept a chunk. After that it is disconnected. */
 export const STREAM_STALL_MS = 60_000;
-/** Records of each table that an SQL statement reads when the request does not say how many. */
-export const SQL_RECORDS_DEFAULT = 1_000_000;
-/** Maximum number of records of each table that an SQL statement may read. */
-export const SQL_RECORDS_MAX = 10_000_000;
 /** Maximum number of values for the parameters of an SQL statement. */
 export const SQL_PARAMETERS_MAX = 1000;
 /**

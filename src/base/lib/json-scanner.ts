@@ -26,6 +26,8 @@ export class JsonScanner {
   readonly out: Uint8Array;
   length = 0;
   at = 0;
+  /** Whether an escape stood for a surrogate. */
+  hasSurrogates = false;
   readonly #bytes: Uint8Array;
   readonly #isLenient: boolean;
 
@@ -91,6 +93,13 @@ export class JsonScanner {
     else this.#scalar(first);
   }
 
+  /** Checks any value, and keeps no copy. */
+  skip(): void {
+    const { length } = this;
+    this.value();
+    this.length = length;
+  }
+
   #container(open: number, depth: number): void {
     if (depth === JSON_DEPTH_MAX) throw new SyntaxError(`Nested deeper than ${JSON_DEPTH_MAX}`);
     this.out[this.length++] = open;
@@ -154,6 +163,7 @@ export class JsonScanner {
       unit = unit * 16 + (isDigit(byte) ? byte - 48 : lower - 87);
     }
     this.at += 1;
+    this.hasSurrogates ||= unit >> 11 === 0x1b;
     return unit;
   }
 

@@ -1,21 +1,15 @@
 // Spells the names of fields for SQL statements.
 
-/** The keywords that SQLite never takes for a name. */
+/** The keywords that DuckDB never takes for a name. */
 const KEYWORDS = new Set(
-  "add all alter and as autoincrement between case check collate commit constraint create default deferrable delete distinct drop else escape except exists foreign from group having in index insert intersect into is isnull join limit not nothing notnull null on or order primary references returning select set table then to transaction union unique update using values when where".split(
+  "all analyse analyze and anti any array as asc asof asymmetric at authorization binary both by case cast check collate collation column columns concurrently constraint create cross default deferrable desc describe distinct do else end except false fetch for foreign freeze from full generated glob group having ilike in initially inner intersect into is isnull join lambda lateral leading left like limit map natural not notnull null offset on only or order outer overlaps pivot pivot_longer pivot_wider placing positional primary qualify references returning right select semi show similar some struct summarize symmetric table tablesample then to trailing true try_cast tuple union unique unpack unpivot using variadic verbose when where window with".split(
     " ",
   ),
 );
 
-/** Whether a word needs quotes to be a name. */
-export const isSqlKeyword = (word: string): boolean => KEYWORDS.has(word.toLowerCase());
-
 /** A name as SQL, whatever its characters. */
 export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 
-/** A field as a statement must spell it, with quotes only if it needs them. */
+/** A name as a statement must spell it, with quotes only if it needs them. */
 export const written = (name: string): string =>
-  /^[\p{L}_][\p{L}\w]*(?:\.[\p{L}_][\p{L}\w]*)*$/u.test(name) &&
-  !isSqlKeyword(name.split(".")[0] ?? "")
-    ? name
-    : quoted(name);
+  /^[\p{L}_][\p{L}\w]*$/u.test(name) && !KEYWORDS.has(name.toLowerCase()) ? name : quoted(name);

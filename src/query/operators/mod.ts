@@ -7,7 +7,6 @@ export { GROUP_FIELDS_MAX } from "./aggregate.ts";
 export { excerptOf, type Fields, type Value } from "./compare.ts";
 export type { Inflate } from "./decode/avro-file.ts";
 export type { PayloadReader } from "./decode/confluent.ts";
-export { hasConnectDecimals } from "./decode/conventions.ts";
 export type { Decoder } from "./decode/decoder.ts";
 export type { Decoders } from "./decode/make.ts";
 export type { RegistryDecoder } from "./decode/registry.ts";
@@ -22,10 +21,8 @@ export { isFields } from "./path.ts";
 export { CONDITIONS_MAX, type Condition, OPERATOR_ALIASES, OPERATORS } from "./predicate.ts";
 export { FIELDS_MAX } from "./project.ts";
 export { compileQuery, QueryRun } from "./query.ts";
-export { READ_CHARS_MAX, type Scalar, toNumber, toTime, WHOLE_NUMBER } from "./readings.ts";
+export { toNumber, toTime } from "./readings.ts";
 export type { StreamRecord } from "./record.ts";
-export { datePart, dateTrunc, dayOf, isMidnight, sqlTime, truncatesToDays } from "./sql-times.ts";
-export { type Sample, type Use, type ValueWarning, warningAbout } from "./value-warnings.ts";
 
 /** Loads the record decoders at their first use, because loading the Protobuf descriptors takes a tenth of the node's start time. */
 export const loadDecoders = (): Promise<typeof import("./decode/make.ts")> =>

@@ -5,7 +5,7 @@ import { instantOf } from "./time-filter.ts";
 /** A value of SQL that is neither null nor bytes. */
 export type Scalar = string | number | bigint;
 
-/** A string that SQLite reads as a number to its end. */
+/** A string that is a number from its start to its end. */
 export const WHOLE_NUMBER = /^[ \t\r\n]*[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?[ \t\r\n]*$/i;
 /** No longer string is read. */
 export const READ_CHARS_MAX = 120;

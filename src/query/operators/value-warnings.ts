@@ -3,19 +3,8 @@
 
 import { type Scalar, toNumber, toTime, WHOLE_NUMBER } from "./readings.ts";
 
-/** Some values of a field. */
-export interface Sample {
-  readonly number: number | bigint | undefined;
-  /** Distinct ones. They are fetched only if the judgement needs them. */
-  strings(): readonly string[];
-}
-
 /** What a request does with a field. */
-export interface Use {
-  readonly kind: "compute" | "order" | "equal";
-  /** The constants that it is compared with, each with the operator between the field and it. */
-  readonly tests: readonly (readonly [operator: string, value: Scalar])[];
-}
+export type Use = "compute" | "order";
 
 /** A way to read values, with the SQL that does so. */
 interface Reader {
@@ -24,9 +13,9 @@ interface Reader {
 }
 
 /** Why an answer may be wrong. `cause` continues the name of the field. */
-export interface ValueWarning {
+interface ValueWarning {
   readonly cause: string;
-  /** Puts the remedy around the field or a constant. */
+  /** Puts the remedy around the field. */
   around(sql: string): string;
   /** Continues the advice with how the remedy reads a value, since that is a guess. */
   readonly effect: string;
@@ -44,7 +33,6 @@ const NUMBER = call("to_number", toNumber);
 const [DAY_FIRST, MONTH_FIRST] = [call("to_time", toTime, "dmy"), call("to_time", toTime, "mdy")];
 const TIMES = [call("to_time", toTime), DAY_FIRST, MONTH_FIRST];
 const READERS = [NUMBER, call("to_number", toNumber, ","), ...TIMES];
-const AS_STRING: Reader = { read: String, around: (sql) => `cast(${sql} as text)` };
 const MISSING = /^\s*(?:|-+|\?|n\/?a|nan|null|none|unknown)\s*$/i;
 /** So many values choose the reader. */
 const CHOOSING_MAX = 40;
@@ -63,7 +51,7 @@ function readerOf(all: readonly Scalar[]): Reader | undefined {
   const unit = /^[-\d.,]+( ?[\p{L}°/]{1,5})$/u.exec(values.find(isString) ?? "")?.[1] ?? "";
   const withoutUnit: Reader = {
     read: (value) => toNumber(`${value}`.replace(unit, "")),
-    around: (sql) => `to_number(replace(${sql}, '${unit}', ''))`,
+    around: (sql) => `to_number(replace((${sql})::varchar, '${unit}', ''))`,
   };
   // Without other units of time, m may be metres or millions.
   if (unit.trim() === "m" && !all.some((value) => /\d ?(?:[mµun]?s|h|d)/.test(`${value}`)))
@@ -93,9 +81,7 @@ function warning(
     (value) => isString(value) && !WHOLE_NUMBER.test(value) && reader.read(value) !== undefined,
   );
   const effects = [
-    ...(known === undefined || reader === AS_STRING
-      ? []
-      : [`reads ${shown(known)} as ${reader.read(known)}`]),
+    ...(known === undefined ? [] : [`reads ${shown(known)} as ${reader.read(known)}`]),
     ...(lost === undefined ? [] : [`gives null for ${shown(lost)}`]),
   ];
   const other = isOpen(reader, values) ? ". The values fit both 'dmy' and 'mdy'" : "";
@@ -106,48 +92,16 @@ function warning(
   };
 }
 
-/** Undefined if the values suit their use. */
-export function warningAbout(sample: Sample, use: Use): ValueWarning | undefined {
-  if (use.kind !== "compute")
-    return (
-      ofKinds(sample, use) ?? (use.kind === "order" ? ofOrder(sample.strings(), use) : undefined)
-    );
-  const strings = sample.strings().filter((text) => !WHOLE_NUMBER.test(text));
+/** Undefined if the strings of a field suit their use. */
+export function warningAbout(all: readonly string[], use: Use): ValueWarning | undefined {
+  if (use === "order") return ofOrder(all);
+  const strings = all.filter((text) => !WHOLE_NUMBER.test(text));
   if (strings[0] === undefined) return undefined;
   const reader = readerOf(strings) ?? NUMBER;
-  const inSeconds = (sql: string): string => `unixepoch(${reader.around(sql)}, 'subsec')`;
+  const inSeconds = (sql: string): string => `epoch(${reader.around(sql)})`;
   const cause = `is used as a number, but has values such as ${shown(strings[0])}`;
-  return warning(cause, reader, sample.strings(), TIMES.includes(reader) ? inSeconds : undefined);
+  return warning(cause, reader, all, TIMES.includes(reader) ? inSeconds : undefined);
 }
-
-/** A string never equals a number, and comes after all of them. */
-function ofKinds(sample: Sample, { kind, tests }: Use): ValueWarning | undefined {
-  const [number, constants] = [sample.number, tests.map(([, value]) => value)];
-  const numeric = constants.find((value) => !isString(value));
-  if (number === undefined && numeric === undefined) return undefined;
-  const [string] = sample.strings();
-  // A test such as `!= ''` is right for numbers.
-  const written = constants
-    .filter(isString)
-    .filter((text) => kind === "order" || !MISSING.test(text));
-  let cause: string;
-  if (number !== undefined && string !== undefined)
-    cause = `has both numbers and strings, such as ${shown(number)} and ${shown(string)}`;
-  else if (number !== undefined && written[0] !== undefined)
-    cause = `has numbers such as ${shown(number)}, but is compared with the string ${shown(written[0])}`;
-  else if (string !== undefined && numeric !== undefined)
-    cause = `has strings such as ${shown(string)}, but is compared with the number ${shown(numeric)}`;
-  else return undefined;
-  const strings = [...written, ...sample.strings()];
-  const isAgainstGap = written.length < constants.filter(isString).length;
-  const reader = isAgainstGap
-    ? AS_STRING
-    : (readerOf(strings) ?? (kind === "order" && tests.length > 0 ? NUMBER : AS_STRING));
-  return warning(cause, reader, number === undefined ? strings : [number, ...strings]);
-}
-
-const holds = (operator: string, one: Scalar | undefined, other: Scalar): boolean =>
-  one !== undefined && operator.includes(one < other ? "<" : one > other ? ">" : "=");
 
 /** Strings of one shape sort as their numbers do, and as their times if these have one zone. */
 function haveOneShape(strings: readonly string[]): boolean {
@@ -160,47 +114,25 @@ function haveOneShape(strings: readonly string[]): boolean {
   return strings.every((text) => shape.test(text));
 }
 
-function ofOrder(strings: readonly string[], { tests }: Use): ValueWarning | undefined {
-  const isPlain = haveOneShape(strings);
-  const reader =
-    strings.length === 0 || (isPlain && tests.length === 0) ? undefined : readerOf(strings);
+function ofOrder(strings: readonly string[]): ValueWarning | undefined {
+  const reader = strings.length === 0 || haveOneShape(strings) ? undefined : readerOf(strings);
   if (reader === undefined) return undefined;
-  const by = (one: Reader) => misorderBy(one, strings, tests, isPlain);
-  return by(reader) ?? (isOpen(reader, strings) ? by(MONTH_FIRST) : undefined);
+  const misorder = misorderBy(reader, strings);
+  return misorder ?? (isOpen(reader, strings) ? misorderBy(MONTH_FIRST, strings) : undefined);
 }
 
-function misorderBy(
-  reader: Reader,
-  all: readonly string[],
-  tests: Use["tests"],
-  isPlain: boolean,
-): ValueWarning | undefined {
+function misorderBy(reader: Reader, all: readonly string[]): ValueWarning | undefined {
   // Other strings among the quantities, such as ids with a letter, have no right place.
-  const strings = isPlain
-    ? all
-    : all.filter((text) => MISSING.test(text) || reader.read(text) !== undefined);
-  const sorted = strings.toSorted();
-  const misplaced = (...pair: string[]): ValueWarning =>
-    warning(
-      `is ordered as a string, so ${pair.sort().map(shown).join(" comes before ")}`,
-      reader,
-      all,
+  const sorted = all.filter((text) => MISSING.test(text) || reader.read(text) !== undefined).sort();
+  const read = sorted.map(reader.read);
+  const at = read.findIndex((one, i) => {
+    const before = read[i - 1];
+    return (
+      i > 0 && (one === undefined ? before !== undefined : before === undefined || before > one)
     );
-  for (const [operator, value] of tests) {
-    const bound = reader.read(value);
-    if (bound === undefined) continue;
-    // Of strings that sort rightly, only the neighbours of the bound can be on its wrong side.
-    const at = sorted.findLastIndex((text) => text < `${value}`);
-    const near = isPlain ? sorted.slice(Math.max(0, at), at + 3) : sorted;
-    const wrong = near.find(
-      (text) => holds(operator, text, `${value}`) !== holds(operator, reader.read(text), bound),
-    );
-    if (wrong !== undefined) return misplaced(wrong, `${value}`);
-  }
-  const read = tests.length > 0 ? [] : sorted.map(reader.read);
-  const at = read.findIndex(
-    (one, i) =>
-      i > 0 && (one === undefined ? read[i - 1] !== undefined : !holds("<=", read[i - 1], one)),
-  );
-  return at < 0 ? undefined : misplaced(...sorted.slice(at - 1, at + 1));
+  });
+  const pair = sorted.slice(at - 1, at + 1).map(shown);
+  return at < 0
+    ? undefined
+    : warning(`is ordered as a string, so ${pair.join(" comes before ")}`, reader, all);
 }

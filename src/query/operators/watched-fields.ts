@@ -13,7 +13,7 @@ import { type Use, warningAbout } from "./value-warnings.ts";
 
 const RECORDS_MAX = 2000;
 const WATCHED_MAX = 16;
-const KINDS: Readonly<Record<string, Use["kind"]>> = {
+const KINDS: Readonly<Record<string, Use>> = {
   sum: "compute",
   avg: "compute",
   percentile: "compute",
@@ -21,7 +21,7 @@ const KINDS: Readonly<Record<string, Use["kind"]>> = {
   max: "order",
 };
 
-type Named = readonly [field: string | undefined, kind: Use["kind"] | undefined];
+type Named = readonly [field: string | undefined, kind: Use | undefined];
 
 const rangesIn = ({
   field,
@@ -39,7 +39,7 @@ const rangesIn = ({
 export class WatchedFields {
   readonly #fields = new Map<
     string,
-    { field: string; kind: Use["kind"]; read: Read; strings: Set<string> }
+    { field: string; kind: Use; read: Read; strings: Set<string> }
   >();
   #records = 0;
 
@@ -70,10 +70,7 @@ export class WatchedFields {
 
   get warnings(): string[] {
     return [...this.#fields.values()].flatMap(({ field, kind, strings }) => {
-      const warning = warningAbout(
-        { number: undefined, strings: () => [...strings] },
-        { kind, tests: [] },
-      );
+      const warning = warningAbout([...strings], kind);
       const sql = field === "$key" ? "key" : `value->>'$.${field.replaceAll("'", "''")}'`;
       return warning
         ? `Field ${field} ${warning.cause}: use SQL with ${warning.around(sql)}${warning.effect}`

@@ -14,8 +14,6 @@ export interface SqlRequest {
   readonly form: ReplyForm;
   /** Set if CSV has the exact texts, even those that a spreadsheet would run. */
   readonly keepsFormulas?: boolean;
-  /** Maximum bytes of memory that the tables of the SQL statement may take. */
-  readonly tableBytesMax: number;
 }
 
 /** What DuckDB may use for one statement. */
@@ -30,13 +28,16 @@ export interface SqlEngine {
   readonly memoryBytesMax: number;
 }
 
-/** The refusal of a statement that needs too much time or memory. */
-export function statementTooLarge(limit: "time_ms" | "memory_bytes", max: number): Refusal {
+/** The refusal of a statement that needs too much time, memory or disk space. */
+export function statementTooLarge(
+  limit: "time_ms" | "memory_bytes" | "spill_bytes",
+  max: number,
+): Refusal {
   const narrow = "narrow it with since, from_offsets or records_max";
   const message =
     limit === "time_ms"
       ? `Statement needs more than ${max} milliseconds: ${narrow}, or raise timeout_ms`
-      : `Statement needs more than ${max} bytes of memory: ${narrow}`;
+      : `Statement needs more than ${max} bytes of ${limit === "spill_bytes" ? "disk space" : "memory"}: ${narrow}`;
   return refuse("limit_exceeded", message, { limit, max });
 }
 
@@ -55,10 +56,6 @@ export interface TableSource {
   readonly sinceMs?: number;
   /** Whether the SQL table's offset ranges cover all readable records that the request asks for. */
   readonly isWhole: boolean;
-  /** Whether the topic has readable records outside these ranges, also by the request's own wish. */
-  readonly isPart: boolean;
-  /** Approximate bytes of the records that are loaded into the SQL table. */
-  readonly bytes: number;
   /** How to decode the record values for the SQL table. Undefined: they are loaded as they are. */
   readonly decode?: Decoding;
 }

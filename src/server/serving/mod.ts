@@ -52,7 +52,7 @@ export { Overtaken, outcomeOf, type PinnedSet, PinnedTopic, type SetRead } from 
 export { type ReaderClass, readerClassFor, readerClassOf } from "./poll-scheduler.ts";
 export { readChunk } from "./query-records.ts";
 export { setQueue } from "./queue-creation.ts";
-export { type Counted, limitRanges } from "./range-limits.ts";
+export { limitRanges } from "./range-limits.ts";
 export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";
 export { Refusals, type RefusedWrites, type Trouble } from "./refusals.ts";
 export type { ReplyReservation } from "./reply-memory.ts";

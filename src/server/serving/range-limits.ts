@@ -11,9 +11,6 @@ interface Range {
   readonly to: number;
 }
 
-/** A range, and how many records it has at most. */
-export type Counted<T> = T & { readonly records: number };
-
 interface Limit {
   readonly recordsMax: number;
   /** Whether the ranges keep their newest records, or their oldest. */
@@ -24,7 +21,6 @@ interface Limit {
 interface Tally<T> {
   readonly range: T;
   at: number;
-  records: number;
   isDone: boolean;
 }
 
@@ -36,24 +32,23 @@ export async function limitRanges<T extends Range>(
   source: Source & { readonly topic: PinnedTopic },
   ranges: readonly T[],
   limit: Limit,
-): Promise<readonly Counted<T>[]> {
+): Promise<readonly T[]> {
   const { recordsMax, isNewest } = limit;
   const { topic } = source;
   const counts = ranges.map(({ partition, from, to }) => topic.recordCount(partition, from, to));
   const share = fairShare(counts, recordsMax);
-  if (counts.every((count) => count <= share))
-    return ranges.map((range, i) => ({ ...range, records: counts[i] ?? 0 }));
-  const cut = (range: T, at: number, records: number): Counted<T> =>
-    isNewest ? { ...range, from: at, records } : { ...range, to: at, records };
+  if (counts.every((count) => count <= share)) return ranges;
+  const cut = (range: T, at: number): T =>
+    isNewest ? { ...range, from: at } : { ...range, to: at };
   const hasAborted = ranges.some(({ from, to }, i) => counts[i] !== to - from);
   if (!hasAborted && !topic.broker.topicSettings(topic.id).mayHaveHoles)
     return ranges.map((range) => {
       const records = Math.min(range.to - range.from, share);
-      return cut(range, isNewest ? range.to - records : range.from + records, records);
+      return cut(range, isNewest ? range.to - records : range.from + records);
     });
   const tallies = ranges.map((range) => {
     const { from, to } = range;
-    return { range, at: isNewest ? to : from, records: 0, isDone: from >= to };
+    return { range, at: isNewest ? to : from, isDone: from >= to };
   });
   let open = tallies.filter(({ isDone }) => !isDone);
   for (let left = Math.max(recordsMax, open.length); open.length > 0 && left >= open.length; ) {
@@ -66,7 +61,7 @@ export async function limitRanges<T extends Range>(
     const beyond = { ...tally };
     if ((await countOn(source, beyond, 1, isNewest)) === 0) tally.at = beyond.at;
   }
-  return tallies.map(({ range, at, records }) => cut(range, at, records));
+  return tallies.map(({ range, at }) => cut(range, at));
 }
 
 /** Counts up to `limit` more records of a range, and returns their number. */
@@ -94,7 +89,6 @@ async function countOn(
   const reached = Math.min(Math.max(page.to.get(partition) ?? end, from), to);
   tally.at = length < limit ? end : reached;
   tally.isDone = tally.at === end;
-  tally.records += length;
   return length;
 }
 

@@ -40,17 +40,16 @@ export function paddedDecimalOf(scale: number): (unscaled: Uint8Array) => Decima
   };
 }
 
-const DAYS = "is in days since 1970: SQL's date(x * 86400, 'unixepoch') gives the date";
-const since1970 = (unit: string, perSecond: string): string =>
-  `is in ${unit} since 1970: SQL's datetime(x / ${perSecond}, 'unixepoch') gives the time`;
+const DAYS = "is in days since 1970";
+const since1970 = (unit: string): string => `is in ${unit} since 1970`;
 
 /** Types that stay as they were written, with what a reader should know. Programs compute with the numbers of dates and times. */
 const CAVEATS = new Map([
   ["org.apache.kafka.connect.data.Date", DAYS],
   ["io.debezium.time.Date", DAYS],
-  ["io.debezium.time.Timestamp", since1970("milliseconds", "1e3")],
-  ["io.debezium.time.MicroTimestamp", since1970("microseconds", "1e6")],
-  ["io.debezium.time.NanoTimestamp", since1970("nanoseconds", "1e9")],
+  ["io.debezium.time.Timestamp", since1970("milliseconds")],
+  ["io.debezium.time.MicroTimestamp", since1970("microseconds")],
+  ["io.debezium.time.NanoTimestamp", since1970("nanoseconds")],
   ["io.debezium.time.Time", "is in milliseconds since midnight"],
   ["io.debezium.time.MicroTime", "is in microseconds since midnight"],
   ["io.debezium.time.NanoTime", "is in nanoseconds since midnight"],
@@ -87,14 +86,4 @@ export function isVariableDecimal(type: {
   if (type.name !== "io.debezium.data.VariableScaleDecimal") return false;
   const fields = type.fields?.map((field) => `${field.name} ${field.type.kind}`);
   return fields?.join() === "scale int,value bytes";
-}
-
-const CONNECT_JSON = Buffer.from('{"schema":{');
-const DECIMAL_NAMES = ['"org.apache.kafka.connect.data.Decimal"', '.VariableScaleDecimal"'];
-
-/** Whether a value is Connect's JSON with a schema, and that has decimals. Its converter writes them as base64 by default. */
-export function hasConnectDecimals(bytes: Uint8Array): boolean {
-  if (!CONNECT_JSON.every((byte, i) => bytes[i] === byte)) return false;
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  return DECIMAL_NAMES.some((name) => text.includes(name));
 }

@@ -45,9 +45,9 @@ export interface SkippedRecords {
 /** Which records fail a request if they cannot be decoded: all, those that a registry's frame gives a schema, or none. */
 type FailureRule = "all" | "framed" | "none";
 
-function failureRuleOf({ type, on_error: onError }: Decoding, trustsSchemas: boolean): FailureRule {
+function failureRuleOf({ type, on_error: onError }: Decoding): FailureRule {
   if (onError !== undefined) return onError === "fail" ? "all" : "none";
-  if (!trustsSchemas || type === "json") return "none";
+  if (type === "json") return "none";
   return type === "registry" ? "framed" : "all";
 }
 
@@ -79,22 +79,18 @@ export class RecordDecoder {
     this.#fails = fails;
   }
 
-  /**
-   * @param parameter Name of the parameter with the decoding options, for error messages.
-   * @param trustsSchemas Whether a record that does not fit its schema is an error by default.
-   */
+  /** @param parameter Name of the parameter with the decoding options, for error messages. */
   static async open(
     node: NodeChannel,
     decode: Decoding,
     topic: string,
     parameter: string,
-    trustsSchemas = false,
   ): Promise<RecordDecoder> {
     known ??= new (await loadDecoders()).Decoders(inflate);
     const decoder = accepted(known.get(decode, parameter));
     const registry =
       decode.type === "registry" ? await openRegistry(node, topic, decode.context) : undefined;
-    return new RecordDecoder(decoder, registry, topic, failureRuleOf(decode, trustsSchemas));
+    return new RecordDecoder(decoder, registry, topic, failureRuleOf(decode));
   }
 
   /** Decodes a record, and passes the fields of each object in it to `take`. @param takeOther Takes a framed value that is no object. */

@@ -2,8 +2,8 @@
 
 import type { SqlRequest } from "../sql-request.ts";
 
-/** A value in a result row of SQLite. */
-export type Cell = null | number | bigint | string | Uint8Array;
+/** A value in a result row: a string, or the JSON of anything else. */
+export type Cell = null | string | { readonly json: string };
 
 /** Formats the result of an SQL statement as text in one output format. */
 export interface RowWriter {
@@ -15,16 +15,13 @@ export interface RowWriter {
   ending(stats: string): string;
 }
 
-/** Formats an SQLite value as JSON. Integers stay exact, blobs become base64, and infinity, which JSON lacks, becomes null. */
-function jsonOf(cell: Cell): string {
-  if (typeof cell === "bigint") return cell.toString();
-  return JSON.stringify(cell instanceof Uint8Array ? cell.toBase64() : cell);
-}
+const jsonOf = (cell: Cell): string =>
+  typeof cell === "string" || cell === null ? JSON.stringify(cell) : cell.json;
 
 /** Formats a CSV field. Null becomes an empty field, and an empty text becomes two quotes. */
 function csvOf(cell: Cell): string {
   if (cell === null) return "";
-  const text = cell instanceof Uint8Array ? cell.toBase64() : String(cell);
+  const text = typeof cell === "string" ? cell : cell.json;
   return text === "" || /[",\n\r]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
@@ -39,13 +36,16 @@ function isFormula(text: string): boolean {
 const guarded = (cell: Cell): Cell =>
   typeof cell === "string" && isFormula(cell) ? `'${cell}` : cell;
 
-/** Makes the column names of an SQL result unique. A repeated name gets a number, as SQLite does for the columns of a subquery. */
-export function distinctNames(names: readonly string[]): readonly string[] {
+/** Makes the names of columns unique: a repeated one gets a number. @param keyOf Tells which names count as the same. */
+export function distinctNames(
+  names: readonly string[],
+  keyOf = (name: string): string => name,
+): readonly string[] {
   const seen = new Set<string>();
   return names.map((name) => {
     let distinct = name;
-    for (let i = 1; seen.has(distinct); i++) distinct = `${name}:${i}`;
-    seen.add(distinct);
+    for (let i = 1; seen.has(keyOf(distinct)); i++) distinct = `${name}:${i}`;
+    seen.add(keyOf(distinct));
     return distinct;
   });
 }

@@ -12,8 +12,8 @@ import { Refused } from "./refused.ts";
 import { runDecode } from "./run-decode.ts";
 import { runJoin } from "./run-join.ts";
 import { runQuery } from "./run-query.ts";
-import { runSql } from "./run-sql.ts";
 import { loadDuckDb } from "./sql/duckdb.ts";
+import { runSql } from "./sql/run.ts";
 
 /**
  * The main loop of a query process: runs one request after the other, until the node closes the connection.

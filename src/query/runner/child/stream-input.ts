@@ -51,7 +51,7 @@ export class StreamInput implements JoinInput {
     name: string,
   ): Promise<StreamInput> {
     const options = decode ?? JSON_DECODING;
-    const decoder = await RecordDecoder.open(node, options, source.topic, `${name}.decode`, true);
+    const decoder = await RecordDecoder.open(node, options, source.topic, `${name}.decode`);
     return new StreamInput(source, () => new RecordFeed(node, number, source), decoder);
   }
 

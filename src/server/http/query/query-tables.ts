@@ -1,14 +1,13 @@
 // Finds the topics that an SQL statement reads, and the offset ranges to load from them.
 
-import { limits } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { PartitionRange, TableSource } from "../../../query/runner/mod.ts";
 import {
-  type Counted,
   findTopic,
   type Grant,
+  hasLost,
   limitRanges,
   noTopic,
   PinnedTopic,
@@ -21,14 +20,14 @@ import {
 } from "../../serving/mod.ts";
 import type { SqlQuery } from "../schemas/sql.ts";
 import type { HttpServices } from "../services.ts";
-
-/** Estimated bytes that a row of an SQL table takes besides the record's key, value and headers. */
-const ROW_BYTES = 32;
+import { overtakenAt } from "./stream-source.ts";
 
 /** A topic that an SQL statement reads as a table. */
 export interface Table {
   readonly topic: PinnedTopic;
   readonly source: TableSource;
+  /** Set if retention has overtaken the statement, which reads at this offset. */
+  lossAt(partition: number, offset: number): Refusal | undefined;
 }
 
 /** Finds the topics that an SQL statement uses as tables. A token learns nothing about topics outside its scope, not even their names. */
@@ -37,6 +36,7 @@ export async function findTables(
   grant: Grant,
   query: SqlQuery,
   names: readonly string[],
+  acceptsLoss: boolean,
 ): Promise<Result<readonly Table[], Refusal>> {
   const tables: Table[] = [];
   for (const name of names) {
@@ -46,9 +46,29 @@ export async function findTables(
     if (elsewhere !== undefined) return fail(elsewhere);
     const source = await sourceOf(services, topic.value, query, name);
     if (!source.ok) return source;
-    tables.push({ topic: topic.value, source: source.value });
+    const offsets = entryOf(query.from_offsets, name);
+    const lost = acceptsLoss ? undefined : lossBefore(services, topic.value, offsets ?? []);
+    if (lost !== undefined) return fail(lost);
+    // Without an offset of the client's, a partition begins at the oldest record that is left.
+    const lossAt = (partition: number, offset: number): Refusal | undefined =>
+      offset === source.value.ranges[partition]?.from && !offsets?.[partition]
+        ? undefined
+        : overtakenAt(services, topic.value, partition, offset);
+    tables.push({ topic: topic.value, source: source.value, lossAt });
   }
   return succeed(tables);
+}
+
+/** The refusal of the first offset that retention has passed. 0 means the oldest record. */
+function lossBefore(
+  { lostReaders }: HttpServices,
+  topic: PinnedTopic,
+  offsets: readonly number[],
+): Refusal | undefined {
+  const lost = offsets
+    .map((offset, partition) => ({ topicId: topic.id, partition, offset }))
+    .find((start) => start.offset > 0 && hasLost(topic.broker, start));
+  return lost && lostReaders.refuse(lost, topic.partition(lost.partition).startOffset);
 }
 
 /** Looks up a table name in a per-table request option, ignoring case as SQL does. */
@@ -83,7 +103,7 @@ function topicOf(
   const [topic, another] = found;
   if (topic === undefined) return fail(topicRefusal(grant, "read", name) ?? noTopic(name));
   if (another === undefined) return succeed(topic);
-  // The exact spelling decides, unless the statement has the other one, too: SQLite would read one table for both.
+  // The exact spelling decides, unless the statement has the other one, too: DuckDB would read one table for both.
   const exact = found.find((candidate) => candidate.name === name);
   const spellings = spellingsOf(sql, name);
   if (exact !== undefined && !found.some((other) => other !== exact && spellings.has(other.name)))
@@ -96,11 +116,9 @@ function topicOf(
   );
 }
 
-/** The offset range to read from a partition, with the partition's readable range and size. */
+/** The offset range to read from a partition, and the end of its readable records. */
 interface Part extends PartitionRange {
-  readonly startOffset: number;
   readonly nextOffset: number;
-  readonly bytes: number;
 }
 
 async function sourceOf(
@@ -112,7 +130,7 @@ async function sourceOf(
   const offsets = entryOf(query.from_offsets, name);
   const wanted = await partsOf(services, topic, query, offsets, name);
   if (!wanted.ok) return wanted;
-  const recordsMax = query.records_max ?? limits.SQL_RECORDS_DEFAULT;
+  const recordsMax = query.records_max ?? Number.MAX_SAFE_INTEGER;
   // If the SQL request has offsets, read from there on, so that the next request can continue. Otherwise read the newest records.
   const parts = await limitRanges({ topic, reading: services.reading }, wanted.value, {
     recordsMax,
@@ -131,10 +149,6 @@ async function sourceOf(
     isWhole: parts.every(
       ({ from, to, nextOffset }, i) => from === wanted.value[i]?.from && to >= nextOffset,
     ),
-    isPart: parts.some(
-      ({ from, to, startOffset, nextOffset }) => from > startOffset || to < nextOffset,
-    ),
-    bytes: parts.reduce((sum, part) => sum + bytesOf(topic, part), 0),
     ...(decode !== undefined && { decode }),
   });
 }
@@ -167,19 +181,10 @@ async function partsOf(
     offsets ?? (since.value === undefined ? [] : await topic.offsetsSince(partitions, since.value));
   return succeed(
     partitions.map((partition) => {
-      const readable = topic.partition(partition);
-      const { startOffset, nextOffset } = readable;
+      const { startOffset, nextOffset } = topic.partition(partition);
       const first = Math.max(firsts[partition] ?? 0, startOffset);
       const from = Math.min(first, topic.writtenOffset(partition));
-      return { ...readable, partition, from, to: Math.max(from, nextOffset) };
+      return { nextOffset, partition, from, to: Math.max(from, nextOffset) };
     }),
   );
-}
-
-/** Estimates the size of an offset range as table rows, from the partition's average record size. */
-function bytesOf(topic: PinnedTopic, part: Counted<Part>): number {
-  const { partition, from, to, startOffset, nextOffset, bytes, records } = part;
-  if (records === 0) return 0;
-  const offsets = topic.recordCount(partition, from, to);
-  return offsets * (bytes / (nextOffset - startOffset)) + records * ROW_BYTES;
 }

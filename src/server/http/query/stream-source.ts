@@ -117,8 +117,21 @@ async function findSource(
   return succeed({ ...wanted, topic, partitions, starts });
 }
 
-function openSource(
+/** Set if retention has passed a request while it reads at this offset. */
+export function overtakenAt(
   { lostReaders }: HttpServices,
+  topic: PinnedTopic,
+  partition: number,
+  offset: number,
+): Refusal | undefined {
+  const start = { topicId: topic.id, partition, offset };
+  const { startOffset } = topic.partition(partition);
+  const isLost = offset < startOffset && mayHaveLost(topic.broker, start);
+  return isLost ? lostReaders.refuse(start, startOffset) : undefined;
+}
+
+function openSource(
+  services: HttpServices,
   { request, resumed, topic, partitions, starts }: FoundSource,
   acceptsLoss: boolean,
 ): OpenSource {
@@ -148,10 +161,7 @@ function openSource(
     lossAt: (partition, offset) => {
       const part = parts[partitions.indexOf(partition)];
       if (acceptsLoss || topic === undefined || (offset === part?.from && !part.isExact)) return;
-      const start = { topicId: topic.id, partition, offset };
-      const { startOffset } = topic.partition(partition);
-      const isLost = offset < startOffset && mayHaveLost(topic.broker, start);
-      return isLost ? lostReaders.refuse(start, startOffset) : undefined;
+      return overtakenAt(services, topic, partition, offset);
     },
     source: {
       topic: request.topic,

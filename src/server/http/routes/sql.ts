@@ -18,7 +18,7 @@ const DOC: RouteDoc = {
   id: "sql",
   summary: "Run an SQL statement",
   description:
-    "Runs one statement that reads, over committed records of the node that receives the request. Every topic is a table. The body is the text of the statement, or JSON with further fields. With `Accept: application/x-ndjson` the reply has one line per row, and the last line has the remaining fields. With `Accept: text/csv` the first line has the names of the columns, and the header `Ayder-Covers` says whether all requested records were read. `Ayder-Skipped` counts those that could not be decoded, and `Ayder-Warning` has the warnings.",
+    "Runs one statement that reads, over committed records of the node that receives the request. Every topic is a table. The body is the text of the statement, or JSON with further fields. With `Accept: application/x-ndjson` the reply has one line per row, and the last line has the remaining fields. With `Accept: text/csv` the first line has the names of the columns, and the header `Ayder-Covers` says whether all requested records were read. `Ayder-Skipped` counts those that could not be decoded, and `Ayder-Warning` says why.",
   tag: "streams",
   access: "read",
   isLocal: true,
@@ -29,18 +29,16 @@ const DOC: RouteDoc = {
   otherForms: ["application/x-ndjson", "text/csv"],
 };
 
-/** Share of a query process's memory that SQL tables may take: SQLite makes a copy of them, and needs memory for sorting. */
-const TABLE_MEMORY_SHARE = 0.4;
-
 /** Creates the HTTP route that runs SQL statements over topics. */
 export const sqlRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, DOC, (call) => {
     const parameters = checkQuery(SqlParameters, call.request.url);
     if (!parameters.ok) return parameters;
-    const { consistency, formulas, timeout_ms: timeoutMs } = parameters.value;
+    const { consistency, formulas, strict, timeout_ms: timeoutMs } = parameters.value;
     const options = {
       consistency,
       keepsFormulas: formulas === "keep",
+      acceptsLoss: strict === false,
     };
     return withJson(
       services,
@@ -63,7 +61,8 @@ function runSql(
   {
     consistency,
     keepsFormulas,
-  }: Pick<ProcessWork, "consistency"> & { readonly keepsFormulas: boolean },
+    acceptsLoss,
+  }: Pick<ProcessWork, "consistency"> & Readonly<Record<"keepsFormulas" | "acceptsLoss", boolean>>,
 ): Promise<Outcome> {
   const form = formOf(call.request, ["lines", "csv"]);
   let tables: readonly Table[] = [];
@@ -73,7 +72,6 @@ function runSql(
     params: (query.params ?? []) as (string | number | null)[],
     form,
     keepsFormulas,
-    tableBytesMax: Math.floor(services.config.queryBytesMax * TABLE_MEMORY_SHARE),
   } as const;
   return answerByProcess(services, call, {
     form,
@@ -83,8 +81,10 @@ function runSql(
       succeed({
         request,
         topicOf: (source) => tables[source]?.topic,
+        lossAt: (source, partition, offset) =>
+          acceptsLoss ? undefined : tables[source]?.lossAt(partition, offset),
         tables: async (names) => {
-          const found = await findTables(services, call.grant, query, names);
+          const found = await findTables(services, call.grant, query, names, acceptsLoss);
           if (!found.ok) return found;
           tables = found.value;
           return succeed(tables.map(({ source }) => source));

@@ -5,6 +5,7 @@ import { limits } from "../../../base/config/mod.ts";
 import { UndecodedKeys } from "./decode.ts";
 import {
   atMostInBody,
+  flag,
   integerInBody,
   localByDefault,
   nameInBody,
@@ -21,6 +22,9 @@ export const SqlParameters = v.object({
     ["guard", "keep"],
     "Only for CSV. `guard`, the default, puts `'` before a text that a spreadsheet would run. `keep` gives the exact text.",
   ),
+  strict: flag(
+    "`0` goes on without records that retention has deleted, instead of refusing the request.",
+  ),
   timeout_ms: readTimeout(
     limits.STREAM_TIME_MS_MAX,
     "Milliseconds that the request may take. Default 30000.",
@@ -33,7 +37,7 @@ export const SqlBody = v.object({
     v.string("must be a text"),
     v.maxLength(limits.SQL_CHARS_MAX, `must have at most ${limits.SQL_CHARS_MAX} characters`),
     v.description(
-      "One statement that reads: `select`, `with` or `values`, as SQLite understands it. Every topic is a table with the columns `partition`, `offset`, `time_ms`, `key`, `value` and `headers`.",
+      "One statement that reads: `select`, `with` or `values`, in DuckDB's dialect. Every topic is a table with the columns `partition`, `offset`, `time_ms`, `key`, `value` and `headers`, and with the fields of its records.",
     ),
   ),
   params: v.optional(
@@ -79,8 +83,8 @@ export const SqlBody = v.object({
   ),
   records_max: v.optional(
     atMostInBody(
-      limits.SQL_RECORDS_MAX,
-      "Records that are read of each table: the newest ones, or with `from_offsets` those from there on. Up to 10000000, default 1000000.",
+      Number.MAX_SAFE_INTEGER,
+      "Records that are read of each table: the newest ones, or with `from_offsets` those from there on. Default: all.",
     ),
   ),
   timeout_ms: v.optional(
@@ -123,9 +127,6 @@ export const SqlReply = v.strictObject({
       v.description(
         "`all`: the tables had all readable records that the request asked for. `page`: `records_max` cut at least one.",
       ),
-    ),
-    warnings: v.optional(
-      v.pipe(v.array(v.string()), v.description("What may be wrong with the result.")),
     ),
     load_ms: v.pipe(count, v.description("Milliseconds to load the tables.")),
     run_ms: v.pipe(count, v.description("Milliseconds to run the statement.")),

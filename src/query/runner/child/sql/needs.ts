@@ -1,0 +1,260 @@
+// Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
+// each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
+
+import {
+  argumentsOf,
+  folded,
+  functionOf,
+  invalid,
+  isConversion,
+  literalOf,
+  type Node,
+  walk,
+} from "./tree.ts";
+
+const TABLES_MAX = 16;
+
+/** The keys and indexes that lead into a record. */
+export type Path = readonly (string | number)[];
+
+/** One place in a statement that names a column, or a field inside of one. */
+export interface Use {
+  readonly node: Node;
+  /** As they are spelled, without the table. The first is empty if an expression precedes the second. */
+  readonly steps: readonly string[];
+  /** `json`: before `->` or `->>`. `cast`: converted at once, so it needs no type of its own. `order`: sorted or compared by size. */
+  readonly role: "json" | "cast" | "order" | "other";
+}
+
+/** `value->>'path'` with a constant path. */
+export interface Arrow {
+  readonly node: Node;
+  readonly value: Node;
+  readonly path: Path;
+  readonly isCast: boolean;
+}
+
+/** What a statement needs of one topic. */
+export interface Needs {
+  /** As the statement spells it. */
+  readonly name: string;
+  readonly uses: Use[];
+  readonly arrows: Arrow[];
+  /** Whether `*` or the like stands for all its columns. */
+  isAll: boolean;
+  /** How many records suffice. */
+  rowsMax: number;
+}
+
+/** Finds the topics of a statement, in the order of their first use. */
+export function needsOf(statement: Node): readonly Needs[] {
+  const reader = new NameReader();
+  walk(statement, (node, around) => reader.takeRelation(node, around));
+  walk(statement, (node, around) => reader.takeName(node, around));
+  const topics = [...reader.topics.values()];
+  if (topics.length > TABLES_MAX) throw invalid(`Statement reads more than ${TABLES_MAX} tables`);
+  if (topics.length === 1) for (const topic of topics) topic.rowsMax = rowsPeekedBy(statement);
+  return topics;
+}
+
+class NameReader {
+  readonly topics = new Map<string, Needs>();
+  readonly #topicAt = new Map<Node, Needs>();
+  /** The tables by the names that can qualify a column. */
+  readonly #relations = new Map<string, Node[]>();
+  /** The parts of the paths of arrows. */
+  readonly #taken = new Set<Node>();
+  /** Whether the statement gives the name `value` to a column of its own. */
+  #definesValue = false;
+
+  takeRelation(node: Node, around: readonly Node[]): void {
+    const defined = node.class ? [node.alias ?? ""] : (node.column_name_alias ?? []);
+    const listed = node.cte_map?.map.flatMap(({ value }) => value.aliases ?? []) ?? [];
+    const isInner = around.some((outer) => outer.subquery || outer.cte_map?.map.length);
+    this.#definesValue ||= [...(isInner || !node.class ? defined : []), ...listed].some(
+      (name) => folded(name) === "value",
+    );
+    if (
+      node.class !== undefined ||
+      !/^(?:BASE_TABLE|SUBQUERY|TABLE_FUNCTION)$/.test(node.type ?? "")
+    )
+      return;
+    const name = node.table_name ?? functionOf(node.function);
+    this.#relations.getOrInsert(folded(node.alias || name), []).push(node);
+    if (node.type !== "BASE_TABLE") return;
+    const path = node.qualified_name?.path ?? [];
+    if (path.length > 1)
+      throw invalid(`No such table: ${path.join(".")}. Write a topic name with . in double quotes`);
+    if (isDefined(folded(name), around)) return;
+    const fresh = { name, uses: [], arrows: [], isAll: false, rowsMax: Infinity };
+    this.#topicAt.set(node, this.topics.getOrInsert(folded(name), fresh));
+  }
+
+  takeName(node: Node, around: readonly Node[]): void {
+    const parent = around.at(-1);
+    if (this.#taken.has(node)) return;
+    if (functionOf(node) === "->>") this.#takeArrow(node, around);
+    if (node.class === "COLUMN_REF") this.#takeUse(node, node.column_names ?? [], around);
+    // As in `name.lower()`.
+    if (node.class === "FUNCTION" && node.qualified_name?.path[1] !== undefined)
+      this.#takeUse(node, node.qualified_name.path.slice(0, -1), []);
+    const key = /^(?:STRUCT|ARRAY)_EXTRACT$/.test(node.type ?? "") ? node.children?.[1] : undefined;
+    if (key?.literal?.kind === "STRING") this.#takeUse(node, ["", key.literal.text ?? ""], around);
+    for (const name of node.using_columns ?? []) this.#takeUse(node, [name], []);
+    if (node.ref_type === "NATURAL" && this.#topicsIn(node).length > 0)
+      throw invalid(
+        "A natural join would compare the built-in columns too: name the fields with using",
+      );
+    const select = around.findLast((outer) => outer.from_table);
+    const isStar = node.class === "STAR" || node.class === "POSITIONAL_REFERENCE";
+    const isIdle = parent?.null_order !== undefined || around.at(-2)?.subquery_type === "EXISTS";
+    const whole = node.type === "PIVOT" || node.column_name_alias?.length ? node : undefined;
+    for (const topic of this.#topicsIn(isStar && !isIdle ? select?.from_table : whole))
+      topic.isAll = true;
+  }
+
+  #takeUse(node: Node, names: readonly string[], around: readonly Node[]): void {
+    const [first = "", second] = names;
+    const relations = this.#relations.get(folded(first));
+    if (second === undefined)
+      for (const topic of relations?.flatMap((one) => this.#topicsIn(one)) ?? [])
+        topic.isAll = true;
+    const isQualified = relations !== undefined && second !== undefined;
+    const role = roleOf(node, around);
+    if (role === undefined) return;
+    for (const topic of this.#topicsBehind(names))
+      topic.uses.push({ node, steps: isQualified ? names.slice(1) : names, role });
+    // A table can have the name of one of its objects.
+    if (isQualified && relations.some((one) => !one.alias))
+      for (const topic of this.topics.values())
+        topic.uses.push({ node, steps: names, role: "cast" });
+  }
+
+  /** Notes `value->>'a'` or `value->'a'->>'b'`, if `value` is surely that of a topic. */
+  #takeArrow(node: Node, around: readonly Node[]): void {
+    let [value, step] = argumentsOf(node);
+    const [parts, steps]: [Node[], (Path | undefined)[]] = [[], [pathOf(step)]];
+    for (; value?.syntax_type === "SINGLE_ARROW"; value = value.lhs) {
+      parts.push(value);
+      steps.unshift(pathOf(value.expr));
+    }
+    const names = value?.column_names?.map(folded) ?? [];
+    if (value === undefined || names.at(-1) !== "value" || steps.includes(undefined)) return;
+    const relations = names.length === 2 ? this.#relations.get(names[0] ?? "") : undefined;
+    const from = around.findLast((outer) => outer.from_table)?.from_table;
+    const sources = names.length === 1 ? sourcesIn(from) : relations;
+    const isSure = (source: Node): boolean =>
+      this.#topicAt.has(source) ||
+      (!this.#definesValue && !this.#relations.values().some((all) => all.some(isJsonTable)));
+    if (sources === undefined || !sources.every(isSure)) return;
+    const direct = sources.every((source) => this.#topicAt.has(source)) ? sources : [];
+    const topics = direct.flatMap((source) => this.#topicsIn(source));
+    const arrow = { node, value, path: steps.flat() as Path, isCast: isConversion(around.at(-1)) };
+    for (const topic of topics.length > 0 ? topics : this.topics.values()) topic.arrows.push(arrow);
+    for (const part of [...parts, value]) this.#taken.add(part);
+  }
+
+  /** The topics from which a column with this name can come. */
+  #topicsBehind([first = "", second]: readonly string[]): Iterable<Needs> {
+    const relations = second === undefined ? undefined : this.#relations.get(folded(first));
+    const isKnown = (one: Node): boolean => this.#topicAt.has(one) || isJsonTable(one);
+    return relations?.every(isKnown)
+      ? relations.flatMap((one) => this.#topicsIn(one))
+      : this.topics.values();
+  }
+
+  #topicsIn(from: Node | undefined): readonly Needs[] {
+    return sourcesIn(from).flatMap((source) => this.#topicAt.get(source) ?? []);
+  }
+}
+
+const isJsonTable = (source: Node): boolean => functionOf(source.function).startsWith("json_");
+
+/** The tables, subqueries and table functions that a `from` joins. */
+function sourcesIn(from: (Node & { source?: Node }) | undefined): readonly Node[] {
+  if (from?.type === "JOIN") return [...sourcesIn(from.left), ...sourcesIn(from.right)];
+  if (from?.type === "PIVOT") return sourcesIn(from.source);
+  return from === undefined || from.type === "EMPTY" ? [] : [from];
+}
+
+/** Whether a `with` defines a name where it is used. A definition sees only the earlier ones, and itself if it is recursive. */
+function isDefined(name: string, around: readonly Node[]): boolean {
+  return around.some((outer, i) => {
+    const definitions = outer.cte_map?.map ?? [];
+    const own = definitions.findIndex(({ value }) => Object.values(value).includes(around[i + 1]));
+    const seen = own < 0 ? definitions : definitions.slice(0, own);
+    return folded(outer.cte_name ?? "") === name || seen.some(({ key }) => folded(key) === name);
+  });
+}
+
+/** Undefined: the name is an alias of the select list. */
+function roleOf(node: Node, around: readonly Node[]): Use["role"] | undefined {
+  const [parent, modifier, select] = [around.at(-1), around.at(-2), around.at(-3)];
+  const isItem = (item: Node): boolean =>
+    folded(item.alias ?? "") === folded(node.column_names?.join() ?? "");
+  if (parent?.null_order !== undefined)
+    return modifier?.type === "ORDER_MODIFIER" && select?.select_list?.some(isItem)
+      ? undefined
+      : "order";
+  if (isConversion(parent)) return "cast";
+  const isOperand = functionOf(parent) === "->>" && argumentsOf(parent ?? {})[0] === node;
+  if (isOperand || (parent?.syntax_type === "SINGLE_ARROW" && parent.lhs === node)) return "json";
+  const isBySize = /^COMPARE_(?:LESS|GREATER|BETWEEN)/.test(parent?.type ?? "");
+  const isExtreme = /^(?:min|max|least|greatest|median|quantile\w*)$/.test(functionOf(parent));
+  const isKey =
+    /^(?:arg_?(?:min|max)|(?:min|max)_by)$/.test(functionOf(parent)) &&
+    argumentsOf(parent ?? {})[1] === node;
+  return isBySize || isExtreme || isKey || isSortedItem(node, parent) ? "order" : "other";
+}
+
+/** Whether `order by` names an item of a select list, by its alias or its number. */
+function isSortedItem(item: Node, select: Node | undefined): boolean {
+  const number = (select?.select_list?.indexOf(item) ?? -1) + 1;
+  const orders = select?.modifiers?.flatMap((one) => (one as Node["order_bys"])?.orders ?? []);
+  const isIt = ({ expression: by }: Node): boolean =>
+    by?.class === "STAR" ||
+    literalOf(by, "INTEGER") === `${number}` ||
+    folded(by?.column_names?.join() ?? "?") === folded(item.alias ?? "");
+  return number > 0 && (orders?.some(isIt) ?? false);
+}
+
+const PATH_STEP = /\.(?:"((?:[^"\\]|\\.)*)"|([^.[\]"*]+))|\[(?:#(?=-))?(-?\d+)\]/gy;
+
+/** The path that a constant after an arrow stands for; undefined if it is no constant, or has a wildcard. */
+function pathOf(node: Node | null | undefined): Path | undefined {
+  const [index, text] = [literalOf(node, "INTEGER"), literalOf(node, "STRING")];
+  if (index !== undefined) return [Number(index)];
+  if (text === undefined || text.startsWith("/")) return undefined;
+  if (!text.startsWith("$")) return [text];
+  const steps = [...text.slice(1).matchAll(PATH_STEP)];
+  if (steps.map(([all]) => all).join("") !== text.slice(1)) return undefined;
+  return steps.map(
+    ([, quoted, key, at]) => quoted?.replaceAll(/\\(.)/g, "$1") ?? key ?? Number(at),
+  );
+}
+
+/** `select * from t limit 10` needs only ten records. */
+function rowsPeekedBy(select: Node): number {
+  const { select_list: items = [], from_table: from, modifiers = [] } = select;
+  const [limit, ...others] = modifiers;
+  const isPlain =
+    items.length === 1 &&
+    items[0]?.class === "STAR" &&
+    !items[0].expr &&
+    items[0].replace_list?.length === 0 &&
+    from?.type === "BASE_TABLE" &&
+    select.cte_map?.map.length === 0 &&
+    select.aggregate_handling === "STANDARD_HANDLING" &&
+    [
+      select.where_clause,
+      select.having,
+      select.qualify,
+      select.sample,
+      from.sample,
+      limit?.offset,
+    ].every((part) => !part) &&
+    select.group_expressions?.length === 0 &&
+    others.length === 0 &&
+    limit?.limit_type === "ROW_COUNT";
+  return (isPlain && Number(literalOf(limit.limit, "INTEGER"))) || Infinity;
+}

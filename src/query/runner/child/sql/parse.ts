@@ -1,0 +1,187 @@
+// Turns the text of a statement into a syntax tree. Before that, DuckDB's own tokens settle what its grammar would not:
+// `at` and `offset` as names, `:name` as a parameter, and that `value->>'a'` binds more tightly than any operator.
+
+import { decodeText, encodeText } from "../../../../base/lib/bytes.ts";
+import { writeJson } from "../../../../base/lib/json.ts";
+import type { SqlRequest } from "../../sql-request.ts";
+import type { Database } from "./duckdb.ts";
+import { constant, contains, folded, invalid, type Node, replace, stringOf, walk } from "./tree.ts";
+
+const ONLY_READS = "Statement must read and change nothing: one select, with or values";
+const TABLE_FUNCTIONS = ["unnest", "range", "generate_series", "json_each", "json_tree"];
+
+interface Token {
+  readonly kind: string;
+  /** In lower case. */
+  readonly word: string;
+  /** As it is written, and with the space and the comments after it. */
+  readonly text: string;
+  readonly gap: string;
+}
+
+interface Parsed {
+  readonly error_message?: string;
+  readonly error_type?: string;
+  readonly statements?: readonly {
+    readonly node: Node;
+    readonly named_param_map: readonly { readonly key: string; readonly value: number }[];
+  }[];
+}
+
+/** Parses one statement that only reads, and puts the values of its parameters into it. */
+export function parse(database: Database, { sql, params }: SqlRequest): Node {
+  if ([sql, ...params].some((text) => typeof text === "string" && text.includes("\0")))
+    throw invalid("Statement and params must not contain the character U+0000: write chr(0)");
+  const tokens = tokensOf(database, sql);
+  const treeOf = (spelled: readonly Token[]): Parsed => {
+    const text = withArrowsGrouped(spelled).map((token) => token.text + token.gap);
+    const [row] = database.rows(`select json_serialize_sql(${stringOf(text.join(""))})`);
+    // Unknown places are numbers beyond 2^53, and nothing needs the others.
+    return JSON.parse(row?.[0] ?? "", (key, part) =>
+      key.startsWith("query_location") ? undefined : part,
+    );
+  };
+  let parsed = treeOf(tokens);
+  if (parsed.error_type === "parser") parsed = treeOf(tokens.map(respelled));
+  if (parsed.error_message !== undefined) throw invalid(explained(parsed, tokens));
+  const [statement, another] = parsed.statements ?? [];
+  if (another !== undefined) throw invalid("Request has more than one statement");
+  if (statement === undefined)
+    throw invalid(
+      `${ONLY_READS}. This one is empty or only a comment; curl -d @file removes line ends, --data-binary keeps them`,
+    );
+  const numbers = new Map(statement.named_param_map.map(({ key, value }) => [folded(key), value]));
+  const wanted = Math.max(0, ...numbers.values());
+  if (wanted !== params.length)
+    throw invalid(`Statement has ${wanted} parameters, but params has ${params.length} values`);
+  nameColumns(statement.node, tokens);
+  walk(statement.node, (node) => {
+    checkReads(node);
+    if (node.class === "PARAMETER")
+      replace(
+        node,
+        constantOf(params[(numbers.get(folded(node.identifier ?? "")) ?? 0) - 1] ?? null),
+      );
+  });
+  return statement.node;
+}
+
+/** The text of a statement. */
+export function textOf(database: Database, node: Node): string {
+  const tree = JSON.stringify({ error: false, statements: [{ node }] });
+  const [row] = database.rows(`select json_deserialize_sql(${stringOf(tree)}::json)`);
+  return row?.[0] ?? "";
+}
+
+function tokensOf(database: Database, sql: string): readonly Token[] {
+  const bytes = encodeText(sql);
+  const found = database
+    .rows(
+      `select start::varchar, token_type::varchar, word from sql_tokenize(${stringOf(sql)}) where token_type <> 'COMMENT'`,
+    )
+    .toArray();
+  const startOf = (i: number): number => Number(found[i]?.[0] ?? bytes.length);
+  return found.map(([, kind, word], i) => {
+    const all = decodeText(bytes.subarray(startOf(i), startOf(i + 1)));
+    const text = all.slice(0, word?.length);
+    return { kind: kind ?? "", word: folded(text), text, gap: all.slice(text.length) };
+  });
+}
+
+const isName = (token: Token | undefined): boolean => /^[\p{L}_"]/u.test(token?.word ?? "");
+
+/** A token as DuckDB needs it, if the statement has a syntax error otherwise. */
+function respelled(token: Token, i: number, tokens: readonly Token[]): Token {
+  const [before, next] = [tokens[i - 1], tokens[i + 1]];
+  const isKeyword = token.word === "at" ? /^time$/ : /^[\d?$:(]/;
+  const isParameter = before?.word === ":" && before.gap === "";
+  if (/^(?:at|offset)$/.test(token.word) && !isKeyword.test(next?.word ?? "") && !isParameter)
+    return { ...token, text: `"${token.text}"` };
+  // After a name or a constant, the colon belongs to a struct, a slice or a lambda.
+  const isAttached = before?.gap === "" && (before.kind !== "OPERATOR" || before.word === ")");
+  return token.word === ":" && token.gap === "" && isName(next) && !isAttached
+    ? { ...token, text: " $" }
+    : token;
+}
+
+/** Puts parentheses around each `->` and `->>` that leads from `value` along a constant. */
+function withArrowsGrouped(tokens: readonly Token[]): readonly Token[] {
+  const grouped = tokens.map((token) => ({ ...token }));
+  for (const [i, { word }] of tokens.entries()) {
+    const first = grouped[tokens[i - 1]?.word === "." ? i - 2 : i];
+    if (!/^"?value"?$/.test(word) || first === undefined || tokens[i - 3]?.word === ".") continue;
+    for (let at = i + 1; /^->>?$/.test(tokens[at]?.word ?? ""); at += 1) {
+      at += /^[-$:]$/.test(tokens[at + 1]?.word ?? "") ? 2 : 1;
+      const last = grouped[at];
+      if (
+        last === undefined ||
+        (!/^['\d?]/.test(last.word + (tokens[at - 1]?.word ?? "")) &&
+          !/^[$:]$/.test(tokens[at - 1]?.word ?? ""))
+      )
+        break;
+      first.text = `(${first.text}`;
+      last.text = `${last.text})`;
+    }
+  }
+  return grouped;
+}
+
+function explained(
+  { error_type: type, error_message: message = "" }: Parsed,
+  tokens: readonly Token[],
+): string {
+  if (type !== "parser") return ONLY_READS;
+  const words = tokens.map(({ word, gap }) => word + (gap && " ")).join("");
+  if (/\b(?:from|join) \w+[-.]\w/.test(words))
+    return `${message}. Write a topic name with - or . in double quotes`;
+  return `${message}. A field whose name is a keyword, such as "end" or "order", needs double quotes`;
+}
+
+function checkReads(node: Node): void {
+  if (/_QUERY_NODE$|^SHOW_REF$/.test(node.type ?? "")) throw invalid(ONLY_READS);
+  const name = folded(node.function?.function_name ?? "");
+  if (node.type === "TABLE_FUNCTION" && !TABLE_FUNCTIONS.includes(name))
+    throw invalid(`Statement can read topics and ${TABLE_FUNCTIONS.join(", ")}, but not ${name}`);
+}
+
+function constantOf(value: SqlRequest["params"][number]): Node {
+  if (value === null) return constant("NULL_LITERAL", "");
+  if (typeof value === "string") return constant("STRING", value);
+  const text = writeJson(value);
+  if (typeof value === "boolean") return constant("BOOLEAN", text);
+  return constant(/^-?\d+$/.test(text) ? "INTEGER" : "NUMERIC", text);
+}
+
+const AFTER_ITEMS =
+  /^(?:from|where|group|having|order|limit|union|except|intersect|window|qualify|;)$/;
+
+/** Gives the computed columns of the result the text that the client wrote as their names, since rewriting would change those. */
+function nameColumns(statement: Node, tokens: readonly Token[]): void {
+  let select = statement;
+  while (select.children?.[0] !== undefined) select = select.children[0];
+  const items: string[] = [];
+  let depth = 0;
+  for (const [i, { word, text, gap }] of tokens.entries()) {
+    const isOutside = depth === 0 && !/^(?:\.|as|distinct|within)$/.test(tokens[i - 1]?.word ?? "");
+    if (isOutside && items.length > 0 && AFTER_ITEMS.test(word)) break;
+    depth += Number(/^[([{]$/.test(word)) - Number(/^[)\]}]$/.test(word));
+    if (depth === 0 && word === (items.length === 0 ? "select" : ",")) items.push("");
+    else if (items.length > 0 && !(items.at(-1) === "" && /^(?:distinct|all)$/.test(word)))
+      items[items.length - 1] += text + (/^\s*$/.test(gap) ? gap : " ");
+  }
+  if (items.length !== select.select_list?.length) return;
+  for (const [i, item] of select.select_list.entries()) {
+    const isNamed = item.class === "COLUMN_REF" && item.column_names?.length === 1;
+    const isQualified = item.class === "COLUMN_REF" && isRelation(statement, item.column_names);
+    if (!item.alias && !isNamed && !isQualified && !contains(item, (part) => part.class === "STAR"))
+      item.alias = items[i]?.trim().replace(/^on\s*\([^)]*\)\s*/i, "") ?? "";
+  }
+}
+
+/** Whether a name of two parts is a column of a table, and no nested field. */
+const isRelation = (statement: Node, [first = "", ...rest]: readonly string[] = []): boolean =>
+  rest.length === 1 &&
+  contains(
+    statement,
+    (node) => !node.class && folded(node.alias || node.table_name || "") === folded(first),
+  );

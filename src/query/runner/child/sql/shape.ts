@@ -1,0 +1,216 @@
+// What all values of a field have in common. Only this decides a column's type, so it notes whatever a type could lose.
+
+import { exactNumber } from "../../../../base/lib/decimal.ts";
+import {
+  type JsonScanner,
+  OPEN_LIST,
+  OPEN_OBJECT,
+  QUOTE,
+} from "../../../../base/lib/json-scanner.ts";
+import { folded } from "./tree.ts";
+
+/** The kinds of values, as bits. */
+export const KIND = {
+  boolean: 1 << 0,
+  integer: 1 << 1,
+  fraction: 1 << 2,
+  exponent: 1 << 3,
+  /** The strings that stand for a double which JSON lacks. */
+  infinite: 1 << 4,
+  empty: 1 << 5,
+  text: 1 << 6,
+  date: 1 << 7,
+  time: 1 << 8,
+  nanos: 1 << 9,
+  object: 1 << 10,
+  list: 1 << 11,
+} as const;
+
+/** The most fields of one object that become columns without being named. */
+export const FIELDS_MAX = 200;
+/** The most keys of a topic that are remembered without being named, and the deepest nesting that gets types. */
+const KEYS_MAX = 5000;
+const DEPTH_MAX = 24;
+const SAMPLES_MAX = 32;
+const EXAMPLE_BYTES_MAX = 80;
+const DOUBLE_DIGITS = 15;
+const [MINUS, DOT, ZERO, NINE] = [45, 46, 48, 57];
+
+const TIME =
+  /^(?!0000)\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{1,9})?)?(?:Z|[+-][01]\d(?::?[0-5]\d)?)?)?$/;
+const TIME_CHARS_MAX = 35;
+const DATE_CHARS = 10;
+
+/** Which fields of a topic are looked at. */
+export interface Interest {
+  /** The names that are used at any depth, in lower case, and those of them whose whole value is needed. */
+  readonly names: ReadonlySet<string>;
+  readonly wholes: ReadonlySet<string>;
+  /** The indexes that paths use. */
+  readonly indexes: ReadonlySet<number>;
+  keys: number;
+}
+
+/** A key of an object. */
+export interface Member {
+  readonly key: string;
+  readonly bytes: Uint8Array;
+  /** Undefined: the statement does not need its values. */
+  readonly shape: Shape | undefined;
+  /** The key that came after it the last time. Most records have their keys in one order. */
+  next: Member | undefined;
+}
+
+/** The values at one place of the records. */
+export class Shape {
+  kinds = 0;
+  /** The most digits before and after the point. */
+  digits = 0;
+  scale = 0;
+  /** Whether some number does not fit into a double, or into 64 bits, and whether some time does not fit into 64 bits of nanoseconds. */
+  isLong = false;
+  isHuge = false;
+  isFar = false;
+  /** Whether some keys are missing in `members`. */
+  isCrowded = false;
+  /** The JSON of the first value of each kind, and of the first strings. */
+  readonly examples: string[] = [];
+  readonly samples: string[] = [];
+  /** The size of all strings; -1 if they differ. */
+  stringBytes = 0;
+  readonly members = new Map<string, Member>();
+  /** All items of lists, and those at single indexes. */
+  item: Shape | undefined;
+  readonly itemsAt = new Map<number, Shape>();
+  readonly isWhole: boolean;
+  readonly #interest: Interest;
+  readonly #depth: number;
+  readonly #start: Pick<Member, "next"> = { next: undefined };
+  #shown = 0;
+
+  constructor(interest: Interest, isWhole: boolean, depth = 0) {
+    this.#interest = interest;
+    this.isWhole = isWhole;
+    this.#depth = depth;
+  }
+
+  /** Passes the next value of a scanner, and leaves its `length` as it was. The scanner's `out` must be a `Buffer`. */
+  take(json: JsonScanner): void {
+    const [first, start] = [json.peek(), json.length];
+    if (first === OPEN_OBJECT && this.#depth < DEPTH_MAX) this.#takeObject(json);
+    else if (first === OPEN_LIST && this.#depth < DEPTH_MAX) this.#takeList(json);
+    else {
+      json.value();
+      this.takeScalar(json.out as Buffer, start, json.length);
+      json.length = start;
+    }
+  }
+
+  /** Notes a value by its JSON. An object or a list is noted without its contents. */
+  takeScalar(bytes: Buffer, start: number, end: number): void {
+    const first = bytes[start] as number;
+    let kind: number = KIND.boolean;
+    if (first === QUOTE) kind = this.#kindOfString(bytes, start + 1, end - 1);
+    else if (first <= NINE) kind = this.#kindOfNumber(bytes, start, end);
+    else if (first === 110) return;
+    else if (first === OPEN_OBJECT || first === OPEN_LIST) {
+      kind = first === OPEN_OBJECT ? KIND.object : KIND.list;
+      this.isCrowded = true;
+    }
+    if ((this.kinds & kind) === 0) this.examples.push(excerptOf(bytes, start, end));
+    this.kinds |= kind;
+  }
+
+  /** Passes the key of a member. @param last The member before it in this object. */
+  memberAt(json: JsonScanner, last: Member | undefined): Member | undefined {
+    const [start, before] = [json.length, last ?? this.#start];
+    json.name();
+    const [bytes, end, { next }] = [json.out as Buffer, json.length, before];
+    json.length = start;
+    if (next?.bytes.length === end - start) {
+      let at = start;
+      while (at < end && bytes[at] === next.bytes[at - start]) at += 1;
+      if (at === end) return next;
+    }
+    const key = bytes.toString("utf8", start, end);
+    before.next = this.members.get(key) ?? this.#add(key);
+    return before.next;
+  }
+
+  #add(key: string): Member | undefined {
+    const interest = this.#interest;
+    const isNamed = interest.names.has(folded(key));
+    const isKept = isNamed || (interest.keys < KEYS_MAX && key.length <= EXAMPLE_BYTES_MAX * 4);
+    const isShown = isKept && this.isWhole && this.#shown < FIELDS_MAX;
+    this.isCrowded ||= this.isWhole && !isShown && !isNamed;
+    if (!isKept) return undefined;
+    interest.keys += 1;
+    this.#shown += Number(isShown);
+    const isWhole = this.isWhole || interest.wholes.has(folded(key));
+    const shape = isNamed || isShown ? new Shape(interest, isWhole, this.#depth + 1) : undefined;
+    return this.members.getOrInsert(key, { key, bytes: Buffer.from(key), shape, next: undefined });
+  }
+
+  #takeObject(json: JsonScanner): void {
+    if ((this.kinds & KIND.object) === 0) this.examples.push("{…}");
+    this.kinds |= KIND.object;
+    let member: Member | undefined;
+    for (let isMore = json.enter(OPEN_OBJECT); isMore; isMore = json.next(OPEN_OBJECT)) {
+      member = this.memberAt(json, member);
+      if (member?.shape === undefined) json.skip();
+      else member.shape.take(json);
+    }
+  }
+
+  #takeList(json: JsonScanner): void {
+    if ((this.kinds & KIND.list) === 0) this.examples.push("[…]");
+    this.kinds |= KIND.list;
+    const fresh = (): Shape => new Shape(this.#interest, this.isWhole, this.#depth + 1);
+    this.item ??= fresh();
+    for (let i = 0, isMore = json.enter(OPEN_LIST); isMore; isMore = json.next(OPEN_LIST), i++) {
+      const { at } = json;
+      this.item.take(json);
+      if (!this.#interest.indexes.has(i)) continue;
+      json.at = at;
+      this.itemsAt.getOrInsertComputed(i, fresh).take(json);
+    }
+  }
+
+  #kindOfString(bytes: Buffer, start: number, end: number): number {
+    const size = end - start;
+    if (size === 0) return KIND.empty;
+    this.stringBytes = this.stringBytes === 0 || this.stringBytes === size ? size : -1;
+    if (this.samples.length < SAMPLES_MAX) this.samples.push(excerptOf(bytes, start, end));
+    if ((this.kinds & KIND.text) !== 0 || size > TIME_CHARS_MAX) return KIND.text;
+    const text = bytes.toString("latin1", start, end);
+    if (!TIME.test(text)) return /^(?:NaN|-?Infinity)$/.test(text) ? KIND.infinite : KIND.text;
+    const day = 10 * text.charCodeAt(8) + text.charCodeAt(9) - 11 * ZERO;
+    if (day > 28 && new Date(text.slice(0, DATE_CHARS)).getUTCDate() !== day) return KIND.text;
+    this.isFar ||= text < "1678" || text > "2262";
+    if (size === DATE_CHARS) return KIND.date;
+    return size > 26 && /\.\d{7}/.test(text) ? KIND.nanos : KIND.time;
+  }
+
+  #kindOfNumber(bytes: Buffer, start: number, end: number): number {
+    const first = bytes[start] === MINUS ? start + 1 : start;
+    let [point, at] = [-1, first];
+    for (; at < end && (bytes[at] as number) <= NINE; at++) if (bytes[at] === DOT) point = at;
+    const digits = (point < 0 ? at : point) - first;
+    this.digits = Math.max(this.digits, digits);
+    if (point >= 0) this.scale = Math.max(this.scale, at - point - 1);
+    const kind = at < end ? KIND.exponent : point < 0 ? KIND.integer : KIND.fraction;
+    if (kind !== KIND.exponent && at - first <= DOUBLE_DIGITS) return kind;
+    const mayBeHuge = digits > 19 || (digits === 19 && bytes[first] === NINE);
+    if (this.isLong && (this.isHuge || !mayBeHuge)) return kind;
+    const text = bytes.toString("latin1", start, end);
+    const exact = exactNumber(text);
+    this.isLong ||= typeof exact !== "number" && String(Number(text)) !== text;
+    this.isHuge ||= mayBeHuge && (typeof exact !== "bigint" || BigInt.asIntN(64, exact) !== exact);
+    return kind;
+  }
+}
+
+const excerptOf = (bytes: Buffer, start: number, end: number): string =>
+  end - start > EXAMPLE_BYTES_MAX
+    ? `${bytes.toString("utf8", start, start + EXAMPLE_BYTES_MAX)}…`
+    : bytes.toString("utf8", start, end);

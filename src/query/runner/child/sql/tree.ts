@@ -1,0 +1,127 @@
+// DuckDB's syntax tree, as `json_serialize_sql` gives it, and the spelling of SQL that we write ourselves.
+
+import { refuse } from "../../../../base/model/errors.ts";
+import { Refused } from "../refused.ts";
+
+/** A part of the tree. Each has only the members of its `class` or `type`. */
+export interface Node {
+  class?: string;
+  type?: string;
+  alias?: string;
+  function_name?: string;
+  qualified_name?: { path: string[] };
+  arguments?: { name: string; expression: Node }[];
+  column_names?: string[];
+  literal?: { kind: string; text?: string };
+  identifier?: string;
+  children?: Node[];
+  child?: Node;
+  left?: Node;
+  right?: Node;
+  input?: Node;
+  lower?: Node;
+  upper?: Node;
+  lhs?: Node;
+  expr?: Node | null;
+  expression?: Node;
+  syntax_type?: string;
+  type_expr?: { type_name: string };
+  order_bys?: { type: string; orders: Node[] };
+  null_order?: string;
+  subquery?: { node: Node };
+  subquery_type?: string;
+  select_list?: Node[];
+  from_table?: Node;
+  where_clause?: Node | null;
+  having?: Node | null;
+  qualify?: Node | null;
+  sample?: Node | null;
+  group_expressions?: Node[];
+  aggregate_handling?: string;
+  modifiers?: Node[];
+  limit?: Node | null;
+  limit_type?: string;
+  offset?: Node | null;
+  replace_list?: unknown[];
+  cte_map?: { map: { key: string; value: Node }[] };
+  cte_name?: string;
+  aliases?: string[];
+  table_name?: string;
+  column_name_alias?: string[];
+  using_columns?: string[];
+  ref_type?: string;
+  function?: Node;
+}
+
+/** Calls `visit` with each node and the nodes around it, the nearest last. A node comes before its parts, as `visit` has left them. */
+export function walk(
+  node: Node,
+  visit: (node: Node, around: readonly Node[]) => void,
+  around: Node[] = [],
+): void {
+  visit(node, around);
+  around.push(node);
+  const descend = (part: unknown): void => {
+    if (typeof part !== "object" || part === null) return;
+    if ("type" in part && typeof part.type === "string") walk(part as Node, visit, around);
+    else Object.values(part).forEach(descend);
+  };
+  Object.values(node).forEach(descend);
+  around.pop();
+}
+
+/** Whether an expression or one of its parts passes a test. */
+export function contains(node: Node, test: (part: Node) => boolean): boolean {
+  let isFound = false;
+  walk(node, (part) => {
+    isFound ||= test(part);
+  });
+  return isFound;
+}
+
+/** Turns a node into another expression, in its place and with its alias. `other` must not contain the node itself. */
+export function replace(node: Node, other: Node): void {
+  const { alias = "" } = node;
+  for (const key of Object.keys(node)) delete node[key as keyof Node];
+  Object.assign(node, other, { alias });
+}
+
+export const argumentsOf = (node: Node): readonly Node[] =>
+  node.arguments?.map(({ expression }) => expression) ?? [];
+
+/** The name of the function or operator that a node calls; empty for any other node. */
+export const functionOf = (node: Node | undefined): string => folded(node?.function_name ?? "");
+
+/** Whether a node converts its operand, which then needs no type of its own. */
+export const isConversion = (node: Node | undefined): boolean =>
+  node?.class === "CAST" || /^to_(?:time|number)$/.test(functionOf(node));
+
+/** The text of a constant of this kind. */
+export const literalOf = (
+  node: Node | null | undefined,
+  kind: "STRING" | "INTEGER",
+): string | undefined => (node?.literal?.kind === kind ? (node.literal.text ?? "") : undefined);
+
+export const constant = (kind: string, text: string): Node => ({
+  class: "CONSTANT",
+  type: "VALUE_CONSTANT",
+  literal: { kind, text },
+});
+
+export const callOf = (name: string, ...operands: readonly Node[]): Node => ({
+  class: "FUNCTION",
+  type: "FUNCTION",
+  function_name: name,
+  qualified_name: { path: [name] },
+  order_bys: { type: "ORDER_MODIFIER", orders: [] },
+  arguments: operands.map((operand) => ({ name: "", expression: { ...operand, alias: "" } })),
+});
+
+/** DuckDB ignores the case of ASCII letters in names. */
+export const folded = (name: string): string => name.replace(/[A-Z]+/g, (run) => run.toLowerCase());
+
+/** A string as SQL. */
+export const stringOf = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+
+/** The refusal of a statement, to be thrown. */
+export const invalid = (message: string): Refused => new Refused(refuse("invalid_sql", message));

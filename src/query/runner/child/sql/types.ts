@@ -1,0 +1,169 @@
+// Gives a field the type that keeps all of its values, or refuses the statement that needs a type where there is none.
+
+import { written } from "../../../../base/lib/sql-name.ts";
+import { toNumber, toTime } from "../../../operators/mod.ts";
+import type { Use } from "./needs.ts";
+import { KIND, type Member, type Shape } from "./shape.ts";
+import { folded, invalid } from "./tree.ts";
+
+/** A type as `from_json` takes it: a name, a list of one item, or the fields of a struct. */
+export type Structure = string | readonly [Structure] | { readonly [key: string]: Structure };
+
+/** The kind of a column, as replies name it. */
+export type FieldType = "number" | "boolean" | "time" | "date" | "text" | "json";
+
+/** What decides the type of single values. */
+export type Scalars = Pick<Shape, "kinds" | "digits" | "scale" | "isLong" | "isHuge" | "isFar">;
+
+const NUMBERS = KIND.integer | KIND.fraction | KIND.exponent;
+const TIMES = KIND.date | KIND.time | KIND.nanos;
+export const STRINGS = KIND.text | KIND.empty | KIND.infinite | TIMES;
+export const NESTED = KIND.object | KIND.list;
+
+const DECIMAL_DIGITS_MAX = 38;
+/** Leaves DuckDB room for the decimals of what a column is combined with. */
+const DECIMAL_DIGITS = 28;
+/** Amounts have no more decimals than this, and add up exactly. Longer fractions were computed as doubles. */
+const AMOUNT_SCALE_MAX = 6;
+
+/** The type of single values; undefined if they have none in common. @param isDecimal Whether a schema says that they are decimals. */
+export function scalarTypeOf(shape: Scalars, isDecimal: boolean): string | undefined {
+  // An empty string is null, except in text.
+  const kinds = shape.kinds & ~KIND.empty;
+  const areAll = (some: number): boolean => (kinds & ~some) === 0;
+  if (shape.kinds === 0) return "NULL";
+  if (kinds === KIND.boolean) return "BOOLEAN";
+  if ((kinds & NUMBERS) !== 0 && areAll(NUMBERS | KIND.infinite))
+    return numberTypeOf(shape, isDecimal);
+  if (kinds === KIND.date) return "DATE";
+  if (kinds !== 0 && areAll(KIND.date | KIND.time)) return "TIMESTAMPTZ";
+  if (kinds !== 0 && areAll(TIMES) && !shape.isFar) return "TIMESTAMPTZ_NS";
+  return areAll(STRINGS) ? "VARCHAR" : undefined;
+}
+
+function numberTypeOf(
+  { kinds, digits, scale, isLong, isHuge }: Scalars,
+  isDecimal: boolean,
+): string | undefined {
+  const isExact =
+    (kinds & (KIND.exponent | KIND.infinite)) === 0 && digits + scale <= DECIMAL_DIGITS_MAX;
+  if (isExact && scale === 0) return isHuge ? "HUGEINT" : "BIGINT";
+  if (isExact && (isLong || isDecimal || scale <= AMOUNT_SCALE_MAX))
+    return `DECIMAL(${Math.max(digits + scale, DECIMAL_DIGITS)}, ${scale})`;
+  return isLong ? undefined : "DOUBLE";
+}
+
+export function fieldTypeOf(type: Structure): FieldType {
+  if (typeof type !== "string" || type === "JSON") return "json";
+  if (type.startsWith("TIMESTAMP")) return "time";
+  if (type === "VARCHAR" || type === "NULL") return "text";
+  return type === "DATE" ? "date" : type === "BOOLEAN" ? "boolean" : "number";
+}
+
+/** The refusal of a field without a common type. @param spelled The field as a statement can name it. */
+export const mixed = (spelled: string, examples: readonly string[]): Error =>
+  invalid(
+    `${spelled} has values such as ${examples.slice(0, 4).join(" and ")}, which have no common type. Write (${spelled})::varchar for their text, or try_cast(${spelled} as double), which is null for what is no number`,
+  );
+
+/** Finds the types of the fields of one topic, by the way in which a statement uses them. */
+export class FieldTypes {
+  /** The kind of each field that has got a type, by its path. */
+  readonly found: Record<string, FieldType> = Object.create(null);
+  readonly #uses: readonly Use[];
+  readonly #decimals: ReadonlySet<string>;
+
+  constructor(uses: readonly Use[], decimals: ReadonlySet<string>) {
+    this.#uses = uses;
+    this.#decimals = decimals;
+  }
+
+  /** @param path The keys that lead to the field. Throws `Refused`. */
+  typeOf(shape: Shape, path: readonly string[], isItem = false): Structure {
+    const report = path.map((key) => (/[."]/.test(key) ? JSON.stringify(key) : key)).join(".");
+    if (!isItem) this.found[report] = "json";
+    const type = this.#structureOf(shape, path, isItem);
+    if (!isItem) this.found[report] = fieldTypeOf(type);
+    return type;
+  }
+
+  /** The members that a statement can name. Of keys that differ only in case, that is the one that it spells. */
+  membersOf(shape: Shape, path: readonly string[]): readonly Member[] {
+    const members = [...shape.members.values()].filter(
+      ({ key, shape }) => shape && /^[^\0]+$/.test(key),
+    );
+    return [...Map.groupBy(members, ({ key }) => folded(key))].flatMap(([name, twins]) => {
+      const spellings = this.#uses
+        .flatMap(({ steps }) => (path.length === 0 ? steps.slice(0, 1) : steps.slice(1)))
+        .filter((step) => folded(step) === name);
+      const exact = twins.filter(({ key }) => spellings.includes(key));
+      if (twins.length === 1 || spellings.length === 0) return twins;
+      if (exact.length === 1) return exact;
+      const paths = twins.map(({ key }) => `value->>'$.${[...path, key].map(written).join(".")}'`);
+      throw invalid(`Fields differ only in case, which SQL ignores: write ${paths.join(" or ")}`);
+    });
+  }
+
+  #structureOf(shape: Shape, path: readonly string[], isItem: boolean): Structure {
+    const name = folded(path.at(-1) ?? "");
+    const isTop = path.length === 1;
+    const ends = this.#uses.filter(
+      ({ steps }) => steps.length > 1 !== isTop && folded(steps.at(-1) ?? "") === name,
+    );
+    const isPassed = this.#uses.some(({ steps }) => steps.slice(0, -1).map(folded).includes(name));
+    const spelled = path.map(written).join(".");
+    const kinds = shape.kinds & ~KIND.empty;
+    // What is no object has no fields, which matters only to who sees the whole value.
+    const isObject = shape.isWhole ? kinds === KIND.object : (kinds & KIND.object) !== 0;
+    if (isObject) {
+      const struct = this.#structOf(shape, path);
+      if (struct !== undefined) return struct;
+    }
+    if (kinds === KIND.list && shape.item !== undefined)
+      return [this.typeOf(shape.item, path, true)];
+    const type = scalarTypeOf(shape, this.#decimals.has(path.at(-1) ?? ""));
+    if (type === "VARCHAR" && ends.some(({ role }) => role === "order")) checkOrder(shape, spelled);
+    if (type !== undefined) return type;
+    if (isPassed)
+      throw invalid(
+        `${spelled} is not always an object with at most 200 different keys, so it has no typed fields beside * or its own name: name only its fields, or write value->>'$.${spelled}.KEY'`,
+      );
+    const isTyped = ends.some(({ role }) => role === "order" || role === "other");
+    if (isTyped && !isItem && (kinds & ~NESTED) !== 0) throw mixed(spelled, shape.examples);
+    return !isItem && (kinds & ~NESTED) !== 0 && ends.length > 0 ? "VARCHAR" : "JSON";
+  }
+
+  #structOf(shape: Shape, path: readonly string[]): Structure | undefined {
+    const members = this.membersOf(shape, path);
+    const names = new Set(members.map(({ key }) => folded(key)));
+    if (shape.isWhole && (shape.isCrowded || names.size < shape.members.size)) return undefined;
+    if (members.length > 0)
+      return Object.fromEntries(
+        members.map((one) => [one.key, this.typeOf(one.shape as Shape, [...path, one.key])]),
+      );
+    if (shape.isWhole) return undefined;
+    // The binder then names the key that is missing.
+    return { [shape.members.keys().next().value || "none"]: "NULL" };
+  }
+}
+
+/** Refuses to sort strings as text if most of them are quantities or times, which would come out in the wrong order. */
+function checkOrder({ samples, stringBytes }: Shape, spelled: string): void {
+  const numbers = samples.filter((text) => /\d/.test(text) && toNumber(text) !== undefined);
+  const times = samples.filter(
+    (text) => !numbers.includes(text) && (toTime(text, "dmy") ?? toTime(text, "mdy")),
+  );
+  const isAligned = stringBytes > 0 && times.every((text) => /^\d{4}/.test(text));
+  if (isAligned || 2 * (numbers.length + times.length) <= samples.length) return;
+  const [what, example, form] =
+    numbers.length > times.length
+      ? ["numbers", numbers[0], `to_number(${spelled})`]
+      : [
+          "times",
+          times[0],
+          `to_time(${spelled}), with 'dmy' or 'mdy' as a second argument if the year comes last`,
+        ];
+  throw invalid(
+    `${spelled} has ${what} in strings, such as "${example}", which would be ordered as text. Write ${form}, or ${spelled}::varchar for the order of texts`,
+  );
+}

@@ -1,0 +1,115 @@
+// The view that gives a staged table its name, and each column its name and its type.
+
+import { quoted } from "../../../../base/lib/sql-name.ts";
+import { distinctNames } from "../row-writer.ts";
+import { STAGE } from "./duckdb.ts";
+import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
+import type { Use } from "./needs.ts";
+import { KIND, type Member, type Shape } from "./shape.ts";
+import { folded, invalid, stringOf } from "./tree.ts";
+import { type FieldType, FieldTypes, type Structure } from "./types.ts";
+
+/** A table as a statement sees it. */
+export interface View {
+  readonly sql: string;
+  readonly types: Readonly<Record<string, FieldType>>;
+}
+
+const isBuiltIn = (name: string): name is BuiltIn => Object.hasOwn(BUILT_IN, name);
+
+/**
+ * Makes the view of a loaded table. Throws `Refused`.
+ * @param nulls Further columns for a table without rows, which has no fields of its own.
+ */
+export function viewOf(table: TableLoader, nulls: readonly string[]): View {
+  const { needs, stage } = table;
+  const keys = new Set(stage.root.members.keys().map(folded));
+  const uses = needs.uses
+    .map((use) => resolved(use, keys, needs.name))
+    .filter((use) => use !== undefined);
+  const types = new FieldTypes(uses, table.decimals);
+  const own = Object.entries(table.columns).map(([name, staged]) => {
+    const conversions = {
+      double: "$::bigint",
+      varchar: "$",
+      blob: staged.isBinary ? "$" : "decode($)",
+    };
+    return [name, conversions[staged.buffer.type].replace("$", staged.name)] as const;
+  });
+  if (needs.arrows.length > 0 && table.columns.value === undefined)
+    own.push(["value", excerptOf(table)]);
+  const named = new Set(uses.map(({ steps: [first = ""] }) => folded(first)));
+  const fields = types
+    .membersOf(stage.root, [])
+    .filter((member) => stage.fields.has(member) && (needs.isAll || named.has(folded(member.key))))
+    .map((member) => {
+      const name = isBuiltIn(folded(member.key)) ? FIELD_PREFIX + member.key : member.key;
+      return [name, readerOf(table, member, types.typeOf(member.shape as Shape, [name]))] as const;
+    });
+  const columns = [...own, ...fields, ...nulls.map((name) => [name, "null"] as const)];
+  const names = distinctNames(
+    columns.map(([name]) => name),
+    folded,
+  );
+  const list = columns.map(([, sql], i) => `${sql} as ${quoted(names[i] ?? "")}`);
+  return {
+    sql: `create or replace view ${quoted(needs.name)} as select ${list.join() || `null as ${STAGE}`} from ${stage.table}`,
+    types: types.found,
+  };
+}
+
+/** Settles whether a use means a built-in column, which gives undefined, or a field. `_key` becomes `key` in the statement. */
+function resolved(use: Use, keys: ReadonlySet<string>, table: string): Use | undefined {
+  const [first = "", ...rest] = use.steps;
+  const name = folded(first);
+  if (keys.has(name) && isBuiltIn(name) && use.role !== "json")
+    throw invalid(
+      `${first} is both a field of ${table} and a built-in column: write ${FIELD_PREFIX}${first} for the field, or _${first} for the column`,
+    );
+  if (isBuiltIn(name)) return undefined;
+  if (keys.has(name)) return use;
+  const bare = first.slice(name.startsWith("_") ? 1 : FIELD_PREFIX.length);
+  if (!isBuiltIn(folded(bare))) return use;
+  if (name.startsWith(FIELD_PREFIX)) return { ...use, steps: [bare, ...rest] };
+  use.node.column_names?.splice(-use.steps.length, 1, bare);
+  return undefined;
+}
+
+/** JSON with only the fields at which the paths of arrows begin. It stands in for `value` where nothing else needs that. */
+function excerptOf({ needs, stage }: TableLoader): string {
+  const keys = new Set(needs.arrows.map(({ path }) => path[0]));
+  const members = [...stage.fields]
+    .filter(([{ key }]) => keys.has(key))
+    .map(
+      ([{ key }, { name }], i) =>
+        `${stringOf(`${i === 0 ? "" : ","}${JSON.stringify(key)}:`)}, coalesce(${name}, 'null')`,
+    );
+  return `concat(${["'{'", ...members, "'}'"]})`;
+}
+
+/** The expression that reads a staged field. */
+function readerOf({ stage }: TableLoader, member: Member, type: Structure): string {
+  const [shape, staged] = [member.shape as Shape, stage.fields.get(member)?.name];
+  const isNested = typeof type !== "string";
+  const json = exact(`${staged}`, stage.hasHalfPairs, isNested && hasLongFraction(shape));
+  if (isNested) return `from_json(${json}, ${stringOf(JSON.stringify(type))})`;
+  if (type === "JSON") return `${json}::json`;
+  if (type === "NULL") return "null";
+  if (type === "VARCHAR")
+    return `if(${staged} ^@ '"', json_extract_string(${json}, '$'), ${staged})`;
+  const filled = (shape.kinds & KIND.empty) === 0 ? staged : `nullif(${staged}, '""')`;
+  if (type === "DATE" || type.startsWith("TIMESTAMP")) return `${filled}[2:-2]::${type}`;
+  return (shape.kinds & KIND.infinite) === 0
+    ? `${filled}::${type}`
+    : `trim(${filled}, '"')::${type}`;
+}
+
+/** Passes JSON through `exact_json` if DuckDB would refuse it, or would round one of its numbers. */
+export const exact = (json: string, isOdd: boolean, isLong: boolean): string =>
+  isOdd || isLong ? `exact_json(${json}, '${isLong}')` : json;
+
+export const hasLongFraction = (shape: Shape | undefined): boolean =>
+  shape !== undefined &&
+  ((shape.isLong && shape.scale > 0) ||
+    hasLongFraction(shape.item) ||
+    shape.members.values().some((member) => hasLongFraction(member.shape)));

@@ -10,6 +10,8 @@ export const FEATURE_LEVEL_MIN = 8;
 export const FEATURE = {
   /** A partition has marks that tell whether retention has deleted records there (`deletion-marks.ts`). */
   deletionMarks: 9,
+  /** The end of a partition's packs has a bound for their last record (`PackedEnd.recordsBound`). */
+  packedRecordsBound: 9,
   /** The settings of a queue say that its owner has chosen to let it lose jobs. */
   lossyQueues: 9,
 } as const;

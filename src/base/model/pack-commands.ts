@@ -2,6 +2,7 @@
 //
 //   packStored    key: first number u64    value: last number u64 | writer 8 | cluster id 16
 //   packedUpTo    no key                   value: next offset u64 | stored bytes below it u64 | time of the last batch u64
+//                                                 | records bound u64 (optional)
 //   packsDropped  no key                   value: first number kept u64
 
 import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
@@ -22,6 +23,11 @@ export interface PackedEnd {
   readonly bytesEnd: number;
   /** Append time of the last packed record batch. */
   readonly lastMs: number;
+  /**
+   * No packed record is at or above this offset, and the state has the ranges of the aborted offsets just below it. It needs
+   * `FEATURE.packedRecordsBound`. Without it, the packs may end with aborted offsets whose ranges an older version has removed.
+   */
+  readonly recordsBound?: number | undefined;
 }
 
 const seriesAddress = (topicId: number, first: number): KeyedAddress => ({
@@ -47,15 +53,20 @@ export const seriesForgotten = (topicId: number, { first }: PackSeries): KeyedCo
   ...seriesAddress(topicId, first),
 });
 
-/** The command after which no disk needs the records of a partition below `end.nextOffset`. */
-export const packedUpTo = (topicId: number, partition: number, end: PackedEnd): KeyedCommand => ({
-  kind: "keyedSet",
+/** Where the end of a partition's packs is stored. */
+export const packedEndAddress = (topicId: number, partition: number): KeyedAddress => ({
   table: KEYED_TABLE.packedUpTo,
   topicId,
   partition,
   key: NO_KEY,
-  value: new ByteWriter(24).u64(end.nextOffset).u64(end.bytesEnd).u64(end.lastMs).written(),
 });
+
+/** The command after which no disk needs the records of a partition below `end.nextOffset`. */
+export function packedUpTo(topicId: number, partition: number, end: PackedEnd): KeyedCommand {
+  const value = new ByteWriter(32).u64(end.nextOffset).u64(end.bytesEnd).u64(end.lastMs);
+  if (end.recordsBound !== undefined) value.u64(end.recordsBound);
+  return { kind: "keyedSet", ...packedEndAddress(topicId, partition), value: value.written() };
+}
 
 /** The command that says that the packs below a number have only deleted records. */
 export const packsDropped = (topicId: number, firstKept: number): KeyedCommand => ({
@@ -83,4 +94,5 @@ export const decodePackedEnd = (value: Uint8Array): PackedEnd => ({
   nextOffset: markOf(value),
   bytesEnd: getU64(viewOf(value), 8),
   lastMs: getU64(viewOf(value), 16),
+  recordsBound: value.length > 24 ? getU64(viewOf(value), 24) : undefined,
 });

@@ -43,17 +43,20 @@ export function floorCommands(
 
 /**
  * The offset after a partition's last record below `end`; its start offset if there is none. The state knows the aborted ranges on
- * the disks and at the end of the packs, and a repair's holes are such ranges. So whole packs expire without the bucket. Only a read
- * shows the holes inside packs and those of compaction. A damaged place counts as a record. Fails if the bucket does not answer.
+ * the disks and at the records bound of the packs, and a repair's holes are such ranges. So whole packs expire without the bucket.
+ * Only a read shows the other holes in packs and those of compaction. A damaged place counts as a record. Fails if the bucket does
+ * not answer.
  */
 export async function recordsEndOf(
   term: Term,
+  state: TopicsState,
   records: Pick<RecordReads, "read">,
   topic: Topic,
   partition: number,
   end: number,
 ): Promise<Result<number, Refusal>> {
-  const isKnown = !topic.settings.mayHaveHoles && end >= (topic.packedEnd[partition] ?? 0);
+  const bound = state.recordsBoundOf(topic, partition, end);
+  const isKnown = !topic.settings.mayHaveHoles && bound !== undefined;
   const hasRecord = async (first: number, to: number): Promise<boolean> => {
     if (isKnown) return recordCountOf(topic, partition, first, to) > 0;
     for (let offset = first; offset < to; ) {
@@ -71,9 +74,10 @@ export async function recordsEndOf(
     }
     return false;
   };
-  let [low, high] = [topic.startOffset[partition] ?? 0, end];
+  let low = topic.startOffset[partition] ?? 0;
+  let high = Math.min(end, Math.max(low, bound ?? end));
   try {
-    for (let probe = end - 1; low < high; probe = Math.floor((low + high) / 2))
+    for (let probe = high - 1; low < high; probe = Math.floor((low + high) / 2))
       if (await term.after(hasRecord(probe, high))) low = probe + 1;
       else high = probe;
   } catch (error) {

@@ -3,6 +3,8 @@
 
 import { type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
+import { FEATURE } from "../../base/model/features.ts";
+import { packedUpTo } from "../../base/model/pack-commands.ts";
 import { type FloorSearch, partitionKey } from "../log/mod.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import type { Topic } from "../topics/mod.ts";
@@ -92,20 +94,44 @@ export class PackedRetention {
 
   /** Runs jobs now, one after the other. Ends at the first failure of the bucket. Rejects with `Deposed`. */
   async run(term: Term, jobs: readonly PackedJob[]): Outcome {
+    const { state } = this.#replica;
     for (const job of jobs) {
       const { topic, partition } = job;
+      const bounded = await term.after(this.#storeBound(term, job));
+      if (!bounded.ok) return bounded;
       const search = job.searchOf();
       const isPacked = search.offset < (topic.packedEnd[partition] ?? 0);
-      if (!isPacked || this.#replica.state.byId(topic.id) !== topic) continue;
-      const advanced = await term.after(this.#controls.packs.advance(search));
+      if (!isPacked || state.byId(topic.id) !== topic) continue;
+      const isPast = leavesPacks(topic, partition, search);
+      const advanced = isPast ? DONE : await term.after(this.#controls.packs.advance(search));
       if (!advanced.ok) return advanced;
       const end = await term.after(
-        recordsEndOf(term, this.#records, topic, partition, search.offset),
+        recordsEndOf(term, state, this.#records, topic, partition, search.offset),
       );
       const raised = end.ok ? await term.after(this.#raise(job, search, end.value)) : end;
       if (!raised.ok) return raised;
     }
     return DONE;
+  }
+
+  /** Reads and stores the records bound of packs that lack it, so that they can expire without the bucket. */
+  async #storeBound(term: Term, { topic, partition }: PackedJob): Outcome {
+    const { state } = this.#replica;
+    const packed = state.packedEndOf(topic.id, partition);
+    if (packed === undefined || state.featureLevel < FEATURE.packedRecordsBound) return DONE;
+    const { nextOffset } = packed;
+    if (state.recordsBoundOf(topic, partition, nextOffset) !== undefined) return DONE;
+    const end = await term.after(
+      recordsEndOf(term, state, this.#records, topic, partition, nextOffset),
+    );
+    if (!end.ok) return end;
+    const commands = [packedUpTo(topic.id, partition, { ...packed, recordsBound: end.value })];
+    return this.#controls.submit(() =>
+      // Another pack may have been stored during the read, or the topic deleted.
+      state.packedEndOf(topic.id, partition)?.nextOffset === nextOffset
+        ? { commands, outcome: () => DONE }
+        : { answer: DONE },
+    );
   }
 
   #raise(

@@ -13,7 +13,8 @@
 //    missing records that are due.
 // 3. `#raise` writes the new start offsets. It checks each again first, because a limit may have
 //    been loosened, or a queue may have begun to keep records. It also marks where the deleted
-//    records end (`floors.ts`), which takes a read in a compacted topic.
+//    records end (`floors.ts`), which takes a read in a compacted topic. If only the bucket can
+//    tell that, `PackedRetention` takes over.
 //
 // The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
@@ -21,6 +22,7 @@ import type { Agenda } from "../../base/lib/agenda.ts";
 import { atOnce } from "../../base/lib/later.ts";
 import { type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
+import { FEATURE } from "../../base/model/features.ts";
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import { type RetentionRule, removedBytesOf, storedBytesOf, type Topic } from "../topics/mod.ts";
@@ -54,6 +56,9 @@ interface Searched {
   readonly partition: number;
   readonly search: FloorSearch;
 }
+
+/** A new start offset with the end of the records that it deletes. The end is undefined if only the bucket can tell it. */
+type Ended = readonly [floor: Searched, recordsEnd: number | undefined];
 
 /** The state of one retention pass. */
 interface Pass {
@@ -399,23 +404,24 @@ export class RetentionPass {
     });
   }
 
-  /** The floors, each with the end of the records that it deletes. */
-  async #readEnds(term: Term, floors: readonly Searched[]): Promise<[Searched, number][]> {
-    const ends: [Searched, number][] = [];
+  /** Never asks the bucket, because the other partitions would wait for it. */
+  async #readEnds(term: Term, floors: readonly Searched[]): Promise<Ended[]> {
+    const { state } = this.#replica;
+    const ends: Ended[] = [];
     for (const floor of floors) {
       const { topic, partition, search } = floor;
-      const end = await term.after(
-        recordsEndOf(term, this.#records, topic, partition, search.offset),
-      );
+      const end =
+        state.recordsBoundOf(topic, partition, search.offset) === undefined
+          ? succeed(undefined)
+          : await term.after(
+              recordsEndOf(term, state, this.#records, topic, partition, search.offset),
+            );
       if (end.ok) ends.push([floor, end.value]);
     }
     return ends;
   }
 
-  #submit(
-    pass: Pass,
-    ends: readonly (readonly [Searched, number])[],
-  ): Promise<Result<undefined, Refusal>> {
+  #submit(pass: Pass, ends: readonly Ended[]): Promise<Result<undefined, Refusal>> {
     const { state, time } = this.#replica;
     const done = { ok: true, value: undefined } as const;
     return this.#controls.submit(() => {
@@ -427,7 +433,11 @@ export class RetentionPass {
         const due = searchOf(topic, partition, pass.limitsOf(topic, partition), nowMs, keptOffset);
         const isDue = due.olderThanMs >= olderThanMs && due.dropToBytes >= dropToBytes;
         if (!isDue || startOffset > keptOffset) return [];
-        return floorCommands(state, topic, { partition, startOffset, bytesBelow }, recordsEnd);
+        if (recordsEnd === undefined && state.featureLevel >= FEATURE.deletionMarks) {
+          this.#defer(pass, topic, partition);
+          return [];
+        }
+        return floorCommands(state, topic, { partition, startOffset, bytesBelow }, recordsEnd ?? 0);
       });
       return commands.length === 0 ? { answer: done } : { commands, outcome: () => done };
     });

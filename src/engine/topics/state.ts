@@ -46,7 +46,12 @@ import {
   keyedTableOf,
   keyedValueOf,
 } from "../../base/model/keyed-commands.ts";
-import { decodePackedEnd, markOf } from "../../base/model/pack-commands.ts";
+import {
+  decodePackedEnd,
+  markOf,
+  type PackedEnd,
+  packedEndAddress,
+} from "../../base/model/pack-commands.ts";
 import { lostBytesIn } from "../../base/model/repair-commands.ts";
 import { GroupTable } from "./groups.ts";
 import { HookEvents } from "./hook-events.ts";
@@ -60,7 +65,7 @@ import { effectiveRule, NO_RULE, type RetentionRule } from "./retention.ts";
 import { ScheduleTable } from "./schedules.ts";
 import { parseSettings } from "./settings.ts";
 import { addPartitions, newTopic, type Topic } from "./topic.ts";
-import { renewStableEnd, TransactionTable } from "./transactions.ts";
+import { recordCountOf, renewStableEnd, TransactionTable } from "./transactions.ts";
 import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 
 /** The state of all topics, groups and idempotency keys, as the log defines it. */
@@ -166,6 +171,24 @@ export class TopicsState {
   deletionMarksOf(topicId: number, partition: number): DeletionMarks | undefined {
     const value = this.keyed.get(deletionMarksAddress(topicId, partition));
     return value && decodeDeletionMarks(value);
+  }
+
+  /** Undefined if the partition never had packs. */
+  packedEndOf(topicId: number, partition: number): PackedEnd | undefined {
+    const value = this.keyed.get(packedEndAddress(topicId, partition));
+    return value && decodePackedEnd(value);
+  }
+
+  /**
+   * An offset up to `end` such that no record lies between the two, and the aborted ranges show the last record below it.
+   * Undefined if only the bucket can tell where the records below `end` stop.
+   */
+  recordsBoundOf(topic: Topic, partition: number, end: number): number | undefined {
+    const packedEnd = topic.packedEnd[partition] ?? 0;
+    if (packedEnd <= (topic.startOffset[partition] ?? 0)) return end;
+    if (end < packedEnd) return undefined;
+    if (recordCountOf(topic, partition, packedEnd, end) > 0) return end;
+    return this.packedEndOf(topic.id, partition)?.recordsBound;
   }
 
   /** The retention rule that applies to a partition. */

@@ -64,11 +64,8 @@ export class LossLedger {
     if (!mayBeAsked) this.#checkJobs(topic, partition, before, startOffset);
     const last = records.findLastIndex((record, at) => at < startOffset && !isAborted(record));
     const end = last < before ? 0 : last + 1;
-    // The node can forget which packed offsets were aborted.
-    const packedEnd = this.#ledger.state.byId(topic.id)?.packedEnd[partition] ?? 0;
-    const unsureEnd = Math.min(startOffset, packedEnd);
     this.#expect(floor, (mark, old) => {
-      const isExpired = mark === Math.max(end, old) || (mark > end && mark <= unsureEnd);
+      const isExpired = mark === Math.max(end, old);
       return (mayBeAsked && mark === old) || (mayExpire && isExpired);
     });
   }

@@ -13,6 +13,7 @@
 
 import { succeed } from "../../../base/lib/result.ts";
 import type { ControlCommand } from "../../../base/model/command-codec.ts";
+import { FEATURE } from "../../../base/model/features.ts";
 import { packedUpTo, packStored } from "../../../base/model/pack-commands.ts";
 import { Deposed } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
@@ -181,9 +182,17 @@ export class Rounds {
         return { answer: succeed(false) };
       const newest = state.packs.storedOf(topic.id).at(-1);
       const first = newest?.writer === writer && newest.last + 1 === number ? newest.first : number;
+      const hasBounds = state.featureLevel >= FEATURE.packedRecordsBound;
+      const ends = head.rows.flatMap((row, at) => {
+        if (row.blocks === 0) return [];
+        const recordsBound = hasBounds
+          ? state.recordsBoundOf(topic, at, row.nextOffset)
+          : undefined;
+        return [packedUpTo(topic.id, at, { ...row, recordsBound })];
+      });
       const commands: ControlCommand[] = [
         packStored(topic.id, { first, last: number, writer, clusterId }),
-        ...head.rows.flatMap((row, at) => (row.blocks > 0 ? [packedUpTo(topic.id, at, row)] : [])),
+        ...ends,
       ];
       return { commands, outcome: () => succeed(true) };
     });

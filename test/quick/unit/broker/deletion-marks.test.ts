@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { FEATURE } from "../../../../src/base/model/features.ts";
+import { rangeRemoved } from "../../../../src/base/model/transaction-commands.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";
@@ -99,6 +100,121 @@ test.each([
     expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo: 2 });
   },
 );
+
+const SMALL_FILES = {
+  limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, tailBytes: 1 << 14 },
+  tuning: { broker: { retentionPassMs: 0 } },
+};
+
+function abortIn(node, topic, ...values) {
+  const producer = new SimTransactor(() => node, "p");
+  producer.write(topic, 0, values);
+  producer.end(false);
+}
+
+/** Lets a node that writes packs move all records so far to the bucket. */
+function packAll(node) {
+  const filler = node.broker.topic("filler")?.id ?? node.topic("filler");
+  for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
+  runFor(node, 60_000);
+}
+
+/** A node below the feature level. Its packs have two records and then four aborted offsets, whose range it has forgotten. */
+function withOldPacks() {
+  const node = SimNode.ready(simDisk(), {
+    ...SMALL_FILES,
+    featureLevelMax: FEATURE.deletionMarks - 1,
+  });
+  const topic = node.topic("t");
+  write(node, topic, "a", "b");
+  abortIn(node, topic, "2", "3", "4", "5");
+  const { store } = startTiering(node, {});
+  packAll(node);
+  node.replica.writes.add(rangeRemoved({ topicId: topic, partition: 0 }, 2));
+  runFor(node, 1000);
+  expect(node.broker.localStart(topic, 0)).toBe(6);
+  expect(node.replica.state.transactions.rangeCount).toBe(0);
+  return { node, topic, store };
+}
+
+/** Restarts a node at the newest feature level, with the objects of its bucket. */
+function upgraded(old) {
+  const node = old.node.restarted(SMALL_FILES);
+  const { store } = startTiering(node, {});
+  for (const [key, bytes] of old.store.objects) store.objects.set(key, bytes);
+  return { node, topic: old.topic, store };
+}
+
+function retainFor(node, ttlMs) {
+  node.good(node.broker.setRetention({ topic: "t", partition: undefined, ttlMs }));
+  runFor(node, 10_000);
+}
+
+test.each([
+  { later: "nothing", start: 6, act: () => undefined },
+  { later: "an abort on the disk", start: 7, act: (node, topic) => abortIn(node, topic, "6") },
+  {
+    later: "an abort in a new pack",
+    start: 7,
+    act(node, topic) {
+      abortIn(node, topic, "6");
+      packAll(node);
+      expect(node.broker.localStart(topic, 0)).toBe(7);
+    },
+  },
+])("forgotten aborted offsets at the end of old packs are no loss, before $later", (one) => {
+  const { node, topic } = upgraded(withOldPacks());
+  one.act(node, topic);
+
+  retainFor(node, 1000);
+
+  expect(stateOf(node, topic)).toMatchObject({ start: one.start, expiredTo: 2 });
+});
+
+test("old packs whose end is unread wait for the bucket", () => {
+  const { node, topic, store } = upgraded(withOldPacks());
+  store.downUntilMs = node.clock.monotonic + 30_000;
+
+  retainFor(node, 1000);
+  expect(stateOf(node, topic)).toEqual({ start: 0 });
+  runFor(node, 120_000);
+
+  expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo: 2 });
+});
+
+test("the end of old packs is read before they are due, and stays known after a restart", () => {
+  const early = upgraded(withOldPacks());
+  retainFor(early.node, 3_600_000);
+  const { node, topic, store } = upgraded(early);
+  store.downUntilMs = Infinity;
+
+  retainFor(node, 1000);
+
+  expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo: 2 });
+});
+
+test.each([false, true])(
+  "old packs expire without the bucket together with a later record (packed: %p)",
+  (isPacked) => {
+    const { node, topic, store } = upgraded(withOldPacks());
+    write(node, topic, "6");
+    if (isPacked) packAll(node);
+    store.downUntilMs = Infinity;
+
+    retainFor(node, 1000);
+
+    expect(stateOf(node, topic)).toMatchObject({ start: 7, expiredTo: 7 });
+  },
+);
+
+test("packs expire without the bucket below the feature level", () => {
+  const { node, topic, store } = withOldPacks();
+  store.downUntilMs = Infinity;
+
+  retainFor(node, 1000);
+
+  expect(stateOf(node, topic)).toEqual({ start: 6 });
+});
 
 test.each([1, 7, 20])("compacted offsets behind %d records are no loss", (records) => {
   const node = SimNode.ready(simDisk(), { limits: { segmentsKept: 0 } });

@@ -188,7 +188,7 @@ describe("services", () => {
       const code = codeOf(await textOf(join("src", file)));
       if (
         code.includes('"bun:ffi"') &&
-        !/^adapters\/io\/ffi-|^query\/runner\/child\/sql\/duckdb/.test(file)
+        !/^adapters\/io\/ffi-|^query\/runner\/child\/sql\/(?:duckdb|vectors)/.test(file)
       )
         wrong.push(`${file}: bun:ffi`);
       if (

@@ -186,7 +186,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       ]);
       expect(await Bun.file(await file.path()).text()).toContain(`\r\n${id}\r\n`);
 
-      await page.getByTitle("Insert at.day").waitFor();
+      await page.getByTitle('Insert "at".day').getByText("date").waitFor();
       await editor.fill(
         "select value->>'$.at.day' as day, count(*) as n from shop where json_valid(value) group by 1",
       );
@@ -203,9 +203,9 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       );
       await page.keyboard.press("Control+Enter");
       await page.getByRole("heading", { name: /^The first [\d,]+ rows/ }).waitFor();
-      await editor.fill("select value->>'id' from shop");
+      await editor.fill("select idd from shop");
       await page.keyboard.press("Control+Enter");
-      await page.getByRole("alert").getByText("not JSON").waitFor();
+      await page.getByRole("alert").getByText("The nearest is id").waitFor();
     };
     await open("sql", look, NARROW, READER);
   });

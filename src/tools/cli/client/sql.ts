@@ -1,24 +1,17 @@
 // `ayder sql`: runs an SQL statement over topics.
 
-import { parseJson } from "../../../base/lib/json.ts";
+import { type Json, parseExactJson, writeExactJson } from "../../../base/lib/json.ts";
 import { skippedNotes, type TableSkips } from "../../../base/lib/skipped-notes.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import { tableOf } from "../terminal.ts";
 import { callOf, checkSince, type NodeRequest, type Plan, type Session } from "./plan.ts";
 
-type Value = string | number | bigint | null;
-
 /** The fields that follow the rows in the reply to an SQL statement. */
 interface Ending {
   readonly ok: boolean;
   readonly message?: string;
-  readonly stats: {
-    readonly covers: "all" | "page";
-    readonly records: number;
-    readonly warnings?: readonly string[];
-    readonly tables: Readonly<Record<string, TableSkips>>;
-  };
+  readonly stats: { readonly tables: Readonly<Record<string, TableSkips>> };
 }
 
 const ROW_START = '{"row":';
@@ -26,7 +19,10 @@ const ROW_START = '{"row":';
 /** Builds the request of `ayder sql`, and the function that runs the command. */
 export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
   const { since, consistency } = values;
-  const decode = values.decode ? { type: "registry", context: values.context } : undefined;
+  const onError = values["skip-undecodable"] ? "skip" : undefined;
+  const decode = values.decode
+    ? { type: "registry", context: values.context, on_error: onError }
+    : undefined;
   checkSince(since);
   const request = {
     act: "run the statement",
@@ -41,23 +37,25 @@ export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
     run: async (session) => {
       const print = session.isJson ? printLines : printTable;
       const { stats } = await session.connection.during(request.act, print(session, request));
-      if (stats.covers === "page")
-        session.output.complain(`Only the newest ${stats.records} records were read`);
-      for (const warning of [...(stats.warnings ?? []), ...skippedNotes(stats.tables)])
-        session.output.complain(warning);
+      for (const note of skippedNotes(stats.tables)) session.output.complain(note);
     },
   };
 }
 
 async function printTable(session: Session, request: NodeRequest): Promise<Ending> {
   const text = await session.connection.ayder.cluster.text(callOf(session, request));
-  // Unlike `JSON.parse`, `parseJson` keeps all digits of integers beyond 2^53.
-  const reply = parseJson(text) as unknown as Ending & {
+  const reply = parseExactJson(text) as unknown as Ending & {
     readonly columns: readonly string[];
-    readonly rows: readonly (readonly Value[])[];
+    readonly rows: readonly (readonly Json[])[];
   };
   const rows = reply.rows.map((row) =>
-    row.map((value) => (typeof value === "number" ? value : String(value ?? ""))),
+    row.map((value) =>
+      typeof value === "number" || typeof value === "string"
+        ? value
+        : value === null
+          ? ""
+          : writeExactJson(value),
+    ),
   );
   for (const line of tableOf(reply.columns, rows, session.output.style)) session.output.print(line);
   return reply;

@@ -430,6 +430,9 @@ export const CLIENT_COMMANDS = {
       },
       decode: DECODE_OPTION,
       context: CONTEXT_OPTION,
+      "skip-undecodable": {
+        summary: "With --decode, leave out the records that cannot be decoded.",
+      },
       consistency: {
         summary:
           "With local, also a node that has lost its cluster answers. With linearizable, the answer has every acknowledged write.",

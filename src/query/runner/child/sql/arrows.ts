@@ -3,11 +3,11 @@
 
 import { written } from "../../../../base/lib/sql-name.ts";
 import type { Database } from "./duckdb.ts";
+import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
 import type { TableLoader } from "./load.ts";
 import type { Arrow, Path } from "./needs.ts";
 import { KIND, type Shape } from "./shape.ts";
 import { callOf, replace, stringOf } from "./tree.ts";
-import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./types.ts";
 import { exact } from "./view.ts";
 
 /** Replaces each arrow of a statement by the call of a macro that reads its path. Throws `Refused`. */

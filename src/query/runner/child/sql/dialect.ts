@@ -1,5 +1,6 @@
 // Adapts a syntax tree to our functions, and refuses the forms to which DuckDB gives a wrong answer without an error.
 
+import { isOrdered } from "./needs.ts";
 import {
   argumentsOf,
   callOf,
@@ -88,14 +89,14 @@ export function adapt(statement: Node): void {
       replace(item, callOf("day_of", item));
 }
 
-/** Makes each `value->>…` that has not got a type fail at a number, unless it is cast: its author expects a number. */
+/** Makes a `->>` without a type fail at a number if it is ordered, or looks like a typed one: its author expects a number. */
 export function guardArrows(statement: Node): void {
   walk(statement, (node, around) => {
     const [value, path] = argumentsOf(node);
     const isValue = folded(value?.column_names?.at(-1) ?? "") === "value";
     if (
       functionOf(node) === "->>" &&
-      isValue &&
+      (isValue || isOrdered(node, around.at(-1))) &&
       path?.literal &&
       !isConversion(around.at(-1)) &&
       !path.literal.text?.includes("*")

@@ -30,6 +30,7 @@ export const BUILT_IN = {
 /** `*` shows so many of them, and the others if the statement names them. */
 const STAR_COLUMNS = 6;
 
+/** The name of a built-in column. */
 export type BuiltIn = keyof typeof BUILT_IN;
 
 /** The prefix with which a statement names a field that has the name of a built-in column. */

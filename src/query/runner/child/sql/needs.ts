@@ -22,8 +22,8 @@ export interface Use {
   readonly node: Node;
   /** As they are spelled, without the table. The first is empty if an expression precedes the second. */
   readonly steps: readonly string[];
-  /** `json`: before `->` or `->>`. `cast`: converted at once, so it needs no type of its own. `order`: sorted or compared by size. */
-  readonly role: "json" | "cast" | "order" | "other";
+  /** `json`: before `->` or `->>`. `cast`: converted or counted, so it needs no type of its own. `order`: sorted or compared by size. */
+  role: "json" | "cast" | "order" | "other";
 }
 
 /** `value->>'path'` with a constant path. */
@@ -52,6 +52,14 @@ export function needsOf(statement: Node): readonly Needs[] {
   walk(statement, (node, around) => reader.takeRelation(node, around));
   walk(statement, (node, around) => reader.takeName(node, around));
   const topics = [...reader.topics.values()];
+  // A field is also ordered if its alias is.
+  for (const { uses } of topics) {
+    const ordered = new Set(
+      uses.filter(({ role }) => role === "order").map(({ steps }) => folded(steps.join())),
+    );
+    for (const use of uses)
+      if (use.role === "other" && ordered.has(folded(use.node.alias ?? ""))) use.role = "order";
+  }
   if (topics.length > TABLES_MAX) throw invalid(`Statement reads more than ${TABLES_MAX} tables`);
   if (topics.length === 1) for (const topic of topics) topic.rowsMax = rowsPeekedBy(statement);
   return topics;
@@ -192,19 +200,30 @@ function roleOf(node: Node, around: readonly Node[]): Use["role"] | undefined {
   const [parent, modifier, select] = [around.at(-1), around.at(-2), around.at(-3)];
   const isItem = (item: Node): boolean =>
     folded(item.alias ?? "") === folded(node.column_names?.join() ?? "");
-  if (parent?.null_order !== undefined)
-    return modifier?.type === "ORDER_MODIFIER" && select?.select_list?.some(isItem)
-      ? undefined
-      : "order";
-  if (isConversion(parent)) return "cast";
+  if (
+    modifier?.type === "ORDER_MODIFIER" &&
+    parent?.null_order &&
+    select?.select_list?.some(isItem)
+  )
+    return undefined;
+  const isCounted =
+    /^OPERATOR_IS_(?:NOT_)?NULL$/.test(parent?.type ?? "") || functionOf(parent) === "count";
+  if (isConversion(parent) || isCounted) return "cast";
   const isOperand = functionOf(parent) === "->>" && argumentsOf(parent ?? {})[0] === node;
   if (isOperand || (parent?.syntax_type === "SINGLE_ARROW" && parent.lhs === node)) return "json";
+  return isOrdered(node, parent) ? "order" : "other";
+}
+
+/** Whether an expression is sorted, or compared by its size. */
+export function isOrdered(node: Node, parent: Node | undefined): boolean {
+  const name = functionOf(parent);
   const isBySize = /^COMPARE_(?:LESS|GREATER|BETWEEN)/.test(parent?.type ?? "");
-  const isExtreme = /^(?:min|max|least|greatest|median|quantile\w*)$/.test(functionOf(parent));
+  const isExtreme = /^(?:min|max|least|greatest|median|quantile\w*)$/.test(name);
   const isKey =
-    /^(?:arg_?(?:min|max)|(?:min|max)_by)$/.test(functionOf(parent)) &&
-    argumentsOf(parent ?? {})[1] === node;
-  return isBySize || isExtreme || isKey || isSortedItem(node, parent) ? "order" : "other";
+    /^(?:arg_?(?:min|max)|(?:min|max)_by)$/.test(name) && argumentsOf(parent ?? {})[1] === node;
+  return (
+    parent?.null_order !== undefined || isBySize || isExtreme || isKey || isSortedItem(node, parent)
+  );
 }
 
 /** Whether `order by` names an item of a select list, by its alias or its number. */

@@ -86,6 +86,7 @@ export function replace(node: Node, other: Node): void {
   Object.assign(node, other, { alias });
 }
 
+/** The operands of a function or an operator. */
 export const argumentsOf = (node: Node): readonly Node[] =>
   node.arguments?.map(({ expression }) => expression) ?? [];
 
@@ -102,12 +103,14 @@ export const literalOf = (
   kind: "STRING" | "INTEGER",
 ): string | undefined => (node?.literal?.kind === kind ? (node.literal.text ?? "") : undefined);
 
+/** Makes a constant. */
 export const constant = (kind: string, text: string): Node => ({
   class: "CONSTANT",
   type: "VALUE_CONSTANT",
   literal: { kind, text },
 });
 
+/** Makes the call of a function, with copies of the operands. */
 export const callOf = (name: string, ...operands: readonly Node[]): Node => ({
   class: "FUNCTION",
   type: "FUNCTION",

@@ -3,11 +3,11 @@
 import { quoted } from "../../../../base/lib/sql-name.ts";
 import { distinctNames } from "../row-writer.ts";
 import { STAGE } from "./duckdb.ts";
+import { type FieldType, FieldTypes, kindsOf, type Structure, stepOf } from "./field-types.ts";
 import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
 import type { Use } from "./needs.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
 import { folded, invalid, stringOf } from "./tree.ts";
-import { type FieldType, FieldTypes, type Structure } from "./types.ts";
 
 /** A table as a statement sees it. */
 export interface View {
@@ -44,7 +44,8 @@ export function viewOf(table: TableLoader, nulls: readonly string[]): View {
     .filter((member) => stage.fields.has(member) && (needs.isAll || named.has(folded(member.key))))
     .map((member) => {
       const name = isBuiltIn(folded(member.key)) ? FIELD_PREFIX + member.key : member.key;
-      return [name, readerOf(table, member, types.typeOf(member.shape as Shape, [name]))] as const;
+      const type = types.typeOf(member.shape as Shape, [name]);
+      return [name, readerOf(table, member, type), type] as const;
     });
   const columns = [...own, ...fields, ...nulls.map((name) => [name, "null"] as const)];
   const names = distinctNames(
@@ -54,7 +55,7 @@ export function viewOf(table: TableLoader, nulls: readonly string[]): View {
   const list = columns.map(([, sql], i) => `${sql} as ${quoted(names[i] ?? "")}`);
   return {
     sql: `create or replace view ${quoted(needs.name)} as select ${list.join() || `null as ${STAGE}`} from ${stage.table}`,
-    types: types.found,
+    types: Object.fromEntries(fields.flatMap(([name, , type]) => kindsOf(stepOf(name), type))),
   };
 }
 
@@ -108,6 +109,7 @@ function readerOf({ stage }: TableLoader, member: Member, type: Structure): stri
 export const exact = (json: string, isOdd: boolean, isLong: boolean): string =>
   isOdd || isLong ? `exact_json(${json}, '${isLong}')` : json;
 
+/** Whether a double would round some fraction in a field. */
 export const hasLongFraction = (shape: Shape | undefined): boolean =>
   shape !== undefined &&
   ((shape.isLong && shape.scale > 0) ||

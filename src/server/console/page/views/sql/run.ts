@@ -1,7 +1,7 @@
 // Runs a statement for the SQL view. A result can have millions of rows, so only its beginning is read.
 
+import { type Json, parseExactJson, writeExactJson } from "../../../../../base/lib/json.ts";
 import { AyderError, type Call } from "../../../../../client/client/mod.ts";
-import { parseExactly } from "../../exact-json.ts";
 import { ayder, type Fields } from "../../node.ts";
 import type { SqlReply } from "../../replies.ts";
 import type { Cell, Rows } from "./series.ts";
@@ -25,8 +25,8 @@ export interface Statement {
   readonly isDecoded: boolean;
 }
 
-/** The member of a request that decodes its tables. */
-export const DECODE = { decode: { type: "registry" } } as const;
+/** The member of a request that decodes its tables. The view names the records that are left out. */
+export const DECODE = { decode: { type: "registry", on_error: "skip" } } as const;
 
 /** The call that runs a statement. */
 export const sqlCall = ({ sql, isDecoded }: Statement, accept?: string): Call => ({
@@ -36,14 +36,16 @@ export const sqlCall = ({ sql, isDecoded }: Statement, accept?: string): Call =>
   ...(accept !== undefined && { headers: { accept } }),
 });
 
-const notesOf = (headers: Headers): readonly string[] => [
-  ...(headers.get("ayder-covers") === "page"
-    ? ["Only the newest records of a table were read."]
-    : []),
-  ...(headers.get("ayder-warning")?.match(/"(?:[^"\\]|\\.)*"/g) ?? []).map((text) =>
-    JSON.parse(text),
-  ),
-];
+const notesOf = (headers: Headers): readonly string[] =>
+  JSON.parse(`[${headers.get("ayder-warning") ?? ""}]`);
+
+const cellOf = (value: Json): Cell =>
+  value === null ||
+  typeof value === "string" ||
+  typeof value === "number" ||
+  typeof value === "bigint"
+    ? value
+    : writeExactJson(value);
 
 /** Runs a statement. Throws `AyderError`, also for an error that comes after some rows. */
 export async function run(statement: Statement, signal: AbortSignal): Promise<Result> {
@@ -52,14 +54,14 @@ export async function run(statement: Statement, signal: AbortSignal): Promise<Re
     signal,
   });
   const decoder = new TextDecoder();
-  const rows: Readonly<Record<string, Cell>>[] = [];
+  const rows: Readonly<Record<string, Json>>[] = [];
   let last: Fields;
   let [rest, chars] = ["", 0];
   for await (const piece of pieces) {
     const lines = (rest + decoder.decode(piece, { stream: true })).split("\n");
     rest = lines.pop() ?? "";
     chars += piece.length;
-    for (const line of lines.filter(Boolean).map(parseExactly))
+    for (const line of lines.filter(Boolean).map((text): Fields => parseExactJson(text)))
       if (line.row === undefined) last = line;
       else rows.push(line.row);
     if (last === undefined && (rows.length > ROWS_MAX || chars > CHARS_MAX)) break;
@@ -68,7 +70,7 @@ export async function run(statement: Statement, signal: AbortSignal): Promise<Re
   const columns: readonly string[] = last?.columns ?? Object.keys(rows[0] ?? {});
   return {
     columns,
-    rows: rows.map((row) => columns.map((name) => row[name] ?? null)),
+    rows: rows.map((row) => columns.map((name) => cellOf(row[name] ?? null))),
     stats: last?.stats,
     notes: notesOf(headers),
   };

@@ -28,7 +28,7 @@ function timeOf(cell: Cell | undefined): number {
     if (cell >= SECONDS[0] && cell < SECONDS[1]) return 1000 * cell;
     return cell >= MILLISECONDS[0] && cell < MILLISECONDS[1] ? cell : Number.NaN;
   }
-  // SQLite's dates and times are in UTC, and do not say so.
+  // Dates and times are in UTC, and do not say so.
   const [, day, time = "00:00"] =
     /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+)Z?)?$/.exec(String(cell)) ?? [];
   return Date.parse(`${day}T${time}Z`);

@@ -11,35 +11,29 @@ import { DECODE } from "./run.ts";
 
 const TOPICS_MAX = 100;
 const SAMPLE_RECORDS = 200;
+const FIELDS_MAX = 60;
 const COLUMNS = {
-  time_ms: "integer",
-  partition: "integer",
-  offset: "integer",
+  time_ms: "number",
+  partition: "number",
+  offset: "number",
   key: "text",
   value: "text",
-  headers: "JSON",
+  headers: "json",
 };
 
 /** A topic's name as a statement must have it. */
 export const tableOf = (topic: string): string => `"${topic}"`;
 
-/** The SQL for a place such as `$.actor."first name"`. A built-in column hides a field of its name. */
-function fieldOf(place: string): string {
-  const name = place
-    .slice(2)
-    .replace(/"((?:[^"\\]|\\.)*)"/g, (_, key) => key.replace(/\\(.)/g, "$1"));
-  return Object.hasOwn(COLUMNS, name.toLowerCase()) ? `value->>'${name}'` : written(name);
-}
+/** The SQL for a field's path, whose steps have quotes only if they contain a dot or a quote. */
+const fieldOf = (path: string): string =>
+  path.replace(/"(?:[^"]|"")*"|[^.]+/g, (step) => (step.startsWith('"') ? step : written(step)));
 
 const fieldsCall = (topic: string, isDecoded: boolean) =>
   withJson("/broker/sql", {
-    sql: `select f.fullkey, max(f.type) from ${tableOf(topic)} t, json_tree(iif(json_valid(t.value), t.value, '0')) f
-      where f.type not in ('object', 'null') and f.fullkey != '$' and instr(f.fullkey, '[') = 0 group by 1 order by min(f.id) limit 60`,
+    sql: `select * from ${tableOf(topic)} where false`,
     records_max: SAMPLE_RECORDS,
     ...(isDecoded && DECODE),
   });
-
-const TYPES: Readonly<Record<string, string>> = { true: "boolean", false: "boolean" };
 
 interface Props {
   /** Puts a text into the editor. */
@@ -52,20 +46,21 @@ function FieldList({ topic, insert, isDecoded }: Props & { readonly topic: strin
   const item = (name: string, type: string, text: string): VNode => (
     <button key={text} type="button" title={`Insert ${text}`} onClick={() => insert(text)}>
       <code>{name}</code>
-      <small>{TYPES[type] ?? type}</small>
+      <small>{type}</small>
     </button>
   );
+  const fields: Readonly<Record<string, string>> = sample.data?.stats.tables[topic]?.columns ?? {};
   return (
     <div class="sql-fields">
       {item(topic, "table", tableOf(topic))}
       {Object.entries(COLUMNS).map(([name, type]) =>
-        item(name, type, name === "offset" ? '"offset"' : name),
+        item(name, type, `field_${name}` in fields ? `_${name}` : written(name)),
       )}
       <Shown of={sample}>
-        {({ rows }) =>
-          rows.map(([place, type]: readonly [string, string]) =>
-            item(place.slice(1), type, fieldOf(place)),
-          )
+        {() =>
+          Object.entries(fields)
+            .slice(0, FIELDS_MAX)
+            .map(([path, type]) => item(path, type, fieldOf(path)))
         }
       </Shown>
     </div>

@@ -31,9 +31,9 @@ function remember(sql: string): void {
 }
 
 const examplesFor = (table: string): Readonly<Record<string, string>> => ({
-  "Newest records": `select * from ${table} order by time_ms desc limit 20`,
-  "Records per minute": `select datetime(time_ms / 60000 * 60, 'unixepoch') as minute, count(*) as records\nfrom ${table} group by 1 order by 1`,
-  "Busiest keys": `select key, count(*) as records from ${table} group by 1 order by 2 desc limit 20`,
+  "Newest records": `select _partition, _offset, to_time(_time_ms) as time, _key, _value\nfrom ${table} order by _time_ms desc limit 20`,
+  "Records per minute": `select date_trunc('minute', _time_ms) as minute, count(*) as records\nfrom ${table} group by 1 order by 1`,
+  "Busiest keys": `select _key, count(*) as records from ${table} group by 1 order by 2 desc limit 20`,
 });
 
 /** The parameter of the address that makes statements decode by the schema registry. */
@@ -107,7 +107,7 @@ export function SqlView({ query: { q, decode } }: Address): VNode {
   };
   const statements = history();
   return (
-    <Page title="SQL" note="One select over any topics, with the functions of SQLite.">
+    <Page title="SQL" note="One select over any topics, in DuckDB's dialect.">
       <div class="sql">
         <div>
           <Card>

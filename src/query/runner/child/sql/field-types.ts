@@ -1,6 +1,6 @@
 // Gives a field the type that keeps all of its values, or refuses the statement that needs a type where there is none.
 
-import { written } from "../../../../base/lib/sql-name.ts";
+import { quoted, written } from "../../../../base/lib/sql-name.ts";
 import { toNumber, toTime } from "../../../operators/mod.ts";
 import type { Use } from "./needs.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
@@ -17,7 +17,9 @@ export type Scalars = Pick<Shape, "kinds" | "digits" | "scale" | "isLong" | "isH
 
 const NUMBERS = KIND.integer | KIND.fraction | KIND.exponent;
 const TIMES = KIND.date | KIND.time | KIND.nanos;
+/** The kinds that JSON writes as strings. */
 export const STRINGS = KIND.text | KIND.empty | KIND.infinite | TIMES;
+/** The kinds that contain other values. */
 export const NESTED = KIND.object | KIND.list;
 
 const DECIMAL_DIGITS_MAX = 38;
@@ -53,7 +55,17 @@ function numberTypeOf(
   return isLong ? undefined : "DOUBLE";
 }
 
-export function fieldTypeOf(type: Structure): FieldType {
+/** The kind of a field and of each field inside of it, by their paths. */
+export function kindsOf(path: string, type: Structure): readonly (readonly [string, FieldType])[] {
+  const members = typeof type === "string" || Array.isArray(type) ? [] : Object.entries(type);
+  const inner = members.flatMap(([key, member]) => kindsOf(`${path}.${stepOf(key)}`, member));
+  return [[path, fieldTypeOf(type)], ...inner];
+}
+
+/** A key as a step of such a path. */
+export const stepOf = (key: string): string => (/[."]/.test(key) ? quoted(key) : key);
+
+function fieldTypeOf(type: Structure): FieldType {
   if (typeof type !== "string" || type === "JSON") return "json";
   if (type.startsWith("TIMESTAMP")) return "time";
   if (type === "VARCHAR" || type === "NULL") return "text";
@@ -68,23 +80,12 @@ export const mixed = (spelled: string, examples: readonly string[]): Error =>
 
 /** Finds the types of the fields of one topic, by the way in which a statement uses them. */
 export class FieldTypes {
-  /** The kind of each field that has got a type, by its path. */
-  readonly found: Record<string, FieldType> = Object.create(null);
   readonly #uses: readonly Use[];
   readonly #decimals: ReadonlySet<string>;
 
   constructor(uses: readonly Use[], decimals: ReadonlySet<string>) {
     this.#uses = uses;
     this.#decimals = decimals;
-  }
-
-  /** @param path The keys that lead to the field. Throws `Refused`. */
-  typeOf(shape: Shape, path: readonly string[], isItem = false): Structure {
-    const report = path.map((key) => (/[."]/.test(key) ? JSON.stringify(key) : key)).join(".");
-    if (!isItem) this.found[report] = "json";
-    const type = this.#structureOf(shape, path, isItem);
-    if (!isItem) this.found[report] = fieldTypeOf(type);
-    return type;
   }
 
   /** The members that a statement can name. Of keys that differ only in case, that is the one that it spells. */
@@ -104,7 +105,8 @@ export class FieldTypes {
     });
   }
 
-  #structureOf(shape: Shape, path: readonly string[], isItem: boolean): Structure {
+  /** @param path The keys that lead to the field. Throws `Refused`. */
+  typeOf(shape: Shape, path: readonly string[], isItem = false): Structure {
     const name = folded(path.at(-1) ?? "");
     const isTop = path.length === 1;
     const ends = this.#uses.filter(

@@ -4,7 +4,7 @@
 // call it.
 
 export { GROUP_FIELDS_MAX } from "./aggregate.ts";
-export { excerptOf, type Fields, type Value } from "./compare.ts";
+export type { Fields, Value } from "./compare.ts";
 export type { Inflate } from "./decode/avro-file.ts";
 export type { PayloadReader } from "./decode/confluent.ts";
 export type { Decoder } from "./decode/decoder.ts";

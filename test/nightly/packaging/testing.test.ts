@@ -54,7 +54,7 @@ describe.if(hasTools("node"))("ayder/testing", () => {
     mkdirSync(temporary);
     await buildPackage(join(home, "dist"));
     cpSync(join(ROOT, "package.json"), join(home, "package.json"));
-    for (const name of ["bun", "kafkajs"])
+    for (const name of ["@duckdb", "bun", "kafkajs"])
       symlinkSync(join(ROOT, "node_modules", name), join(app, "node_modules", name));
     await Bun.write(join(app, "package.json"), "{}");
     await Bun.write(join(app, ".env"), "RF_HTTP_THREADS=nonsense\n");

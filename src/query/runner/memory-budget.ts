@@ -12,14 +12,16 @@ const CHECK_MS_MIN = 4;
 export const PROCESS_BYTES = 12 << 20;
 /** Memory that must be free for one more query to begin beside others: a new process and its first records. */
 const START_BYTES = 48 << 20;
-/** What a process takes besides DuckDB's `memory_limit`. */
-const ENGINE_BYTES = 40 << 20;
+/** What a process takes besides DuckDB's `memory_limit`, with the records that it is loading. */
+const ENGINE_BYTES = 56 << 20;
 /** With a lower `memory_limit`, ordinary statements fail instead of spilling. */
 const ENGINE_LIMIT_BYTES_MIN = 32 << 20;
 /** DuckDB does not count all of its memory, so its limit is only this share of what it may take. */
 const COUNTED_SHARE = 0.85;
 /** The least memory that is set aside for an SQL statement. */
 export const STATEMENT_BYTES_MIN = ENGINE_BYTES + ENGINE_LIMIT_BYTES_MIN;
+/** Memory that must be free for a statement to begin beside others. The node itself grows while it reads their records. */
+export const STATEMENT_START_BYTES = STATEMENT_BYTES_MIN + (32 << 20);
 
 /** DuckDB's `memory_limit` in a process that may take `grantedBytes`, and has `usedBytes` from earlier requests. */
 export const engineLimitOf = (grantedBytes: number, usedBytes: number): number =>

@@ -31,6 +31,7 @@ import {
   PROCESS_BYTES,
   privateBytes,
   STATEMENT_BYTES_MIN,
+  STATEMENT_START_BYTES,
   sum,
 } from "./memory-budget.ts";
 import type { Coverage, Instruction, Question } from "./messages.ts";
@@ -211,7 +212,7 @@ export class QueryProcesses {
   #hasRoom(starting = 0): boolean {
     if (this.#running.size + starting === 0) return true;
     const hasSql = this.#waiting.values().some(({ isSql }) => isSql);
-    const startBytes = hasSql ? STATEMENT_BYTES_MIN : undefined;
+    const startBytes = hasSql ? STATEMENT_START_BYTES : undefined;
     return this.#budget().admits(claimsOf(this.#alive), starting, startBytes);
   }
 

@@ -32,7 +32,7 @@ function poolWith(changes: Partial<SqlSite> = {}, limitBytes = 4096 * MIB) {
   const unused = (): never => expect.unreachable();
   const run = (sql: string, timeMsMax = 50_000) =>
     pool.run({
-      request: { kind: "sql", sql, params: [], form: "json", tableBytesMax: MIB },
+      request: { kind: "sql", sql, params: [], form: "json" },
       host: {
         tables: async () => ({ ok: true, value: [] }),
         schemas: unused,
@@ -102,13 +102,13 @@ test("in a node of 256 MiB, statements take turns, each with DuckDB's least memo
 });
 
 test("the memory limits of statements that run together fit into what the node leaves", async () => {
-  using pool = poolWith({}, 640 * MIB);
+  using pool = poolWith({}, 768 * MIB);
 
   for (let i = 0; i < 3; i++) void pool.run(ENDLESS);
   await pool.begun(3);
 
   const limits = pool.engines().map(({ memoryBytesMax }) => memoryBytesMax / MIB);
-  expect(limits.reduce((all, limit) => all + limit + 35, 120)).toBeLessThan(640 - 80);
+  expect(limits.reduce((all, limit) => all + limit + 50, 120)).toBeLessThan(768 - 80);
   expect(Math.max(...limits)).toBeGreaterThan(128);
 });
 
@@ -187,4 +187,26 @@ test.each([
   expect(reply).toMatchObject({ rows: [{ item: "pen" }] });
   for (const pid of landlockVersion() > 0 ? childrenOf(node.pid) : [])
     expect(readFileSync(`/proc/${pid}/status`, "latin1")).toContain("NoNewPrivs:\t1");
+});
+
+/** Its table takes about 100 MB. */
+const LARGE = "select count(distinct md5(n::varchar)) from range(1500000) r(n)";
+
+test("statements that exceed a small node's memory spill, and leave no file", async () => {
+  using pool = poolWith({}, 256 * MIB);
+
+  const outcomes = await Promise.all([1, 2].map(() => pool.run(LARGE)));
+
+  expect(outcomes).toMatchObject([{ ok: true }, { ok: true }]);
+  await waitUntil("no file is left", () =>
+    pool
+      .engines()
+      .every(({ spillDirectory: path }) => !existsSync(path) || readdirSync(path).length === 0),
+  );
+});
+
+test("a statement cannot spill more than its share of the disk", async () => {
+  using pool = poolWith({ spareDiskBytes: () => 2 * MIB }, 256 * MIB);
+
+  expect(await pool.run(LARGE)).toMatchObject({ error: { code: "limit_exceeded" } });
 });

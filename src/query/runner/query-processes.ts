@@ -88,7 +88,7 @@ interface Run {
   interruption: Interruption | undefined;
   /** Ends the query's wait for a free process. */
   wake: () => void;
-  /** When the query was handed to its process, as `performance.now()`. */
+  /** From when the query counts as running, as `performance.now()`. */
   startMs: number;
   /** The memory limit that the refusal names. */
   bytesMax: number;
@@ -462,7 +462,9 @@ export class QueryProcesses {
       };
     }
     run.process = process;
-    run.startMs = performance.now();
+    // Loading DuckDB must not make a process slow: it would be replaced, and the next statement would load it again.
+    const loadMs = run.isSql && !this.#sql.knows(process) ? limits.QUERY_QUICK_MS : 0;
+    run.startMs = performance.now() + loadMs;
     this.#running.add(run);
     this.#watchMemory();
   }

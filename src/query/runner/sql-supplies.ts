@@ -81,6 +81,11 @@ export class SqlSupplies {
     return succeed(directory);
   }
 
+  /** Whether a process has had a statement before. */
+  knows(process: object): boolean {
+    return this.#directories.has(process);
+  }
+
   /** Whether a process has left nothing in its directory, which is a condition for its next request. */
   async isClean(process: object): Promise<boolean> {
     const directory = this.#directories.get(process);

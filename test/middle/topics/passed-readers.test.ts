@@ -104,3 +104,20 @@ test("the records of a rocket topic go without a refusal", async () => {
 
   expect(await offsetsOf(`/broker/consume/${topic}/g/0?offset=1`)).toEqual([2]);
 });
+
+test("SQL is refused from offsets before the loss, and goes on with strict=0", async () => {
+  const topic = await expired();
+  await client.produce(topic, "5");
+  const sql = (offset, search = "") =>
+    client.post(`/broker/sql${search}`, {
+      sql: `select offset from "${topic}"`,
+      from_offsets: { [topic]: [offset, 0] },
+    });
+
+  expect(await sql(2)).toMatchObject({
+    status: 410,
+    json: { error: "offset_out_of_range", lost_from: 2, lost_to: 4, first_offset: 5 },
+  });
+  for (const { json } of [await sql(2, "?strict=0"), await sql(0), await sql(5)])
+    expect(json.rows).toEqual([[5]]);
+});

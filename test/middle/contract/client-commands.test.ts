@@ -327,7 +327,7 @@ test("statements print their rows as lines", async () => {
   const run = (script: string) => shell(node.url, script);
   await run("seq 1 3 | ayder produce t --key k --partition 0");
 
-  const { out, complaints } = await run(`ayder sql 'select "offset", value * 1 as n from t'`);
+  const { out, complaints } = await run(`ayder sql 'select "offset", value::int as n from t'`);
   expect({ rows: linesOf(out), complaints }).toEqual({
     rows: [
       { offset: 0, n: 1 },

@@ -1,4 +1,4 @@
-// The questions of docs/concepts/sql.md, asked over 20,000 records: the answers must equal those of DuckDB over the same
+// The questions of docs/concepts/sql.md, asked over 20,000 records: the answers must equal those of plain DuckDB over the same
 // records.
 
 import { expect, test } from "bun:test";
@@ -10,7 +10,7 @@ import { startNode } from "../../support/process/node.ts";
 const RECORDS = 20_000;
 const PARTITIONS = 4;
 
-/** The example queries of the SQL page in DuckDB's dialect, keyed by the first words of their question. */
+/** The example queries of the SQL page for plain DuckDB, keyed by the first words of their question. */
 const FOR_DUCKDB: Readonly<Record<string, string>> = {
   "How many events per minute":
     "select date_trunc('minute', \"at\")::timestamp::text, count(*) from visits group by 1 order by 1",
@@ -96,8 +96,8 @@ test("ten questions have the same answers as in DuckDB, each in one request", as
       "/broker/sql",
       JSON.stringify({ sql, params: sql.includes("?") ? [400] : [], since: "15m" }),
     );
-    const { rows, stats } = await reply.json();
-    expect(stats.warnings).toBeUndefined();
+    const { rows, message } = await reply.json();
+    expect(message).toBeUndefined();
     expect({ question, rows: steady(rows) }).toEqual({ question, rows: steady(expected) });
     expect(rows.length).toBeGreaterThan(0);
   }

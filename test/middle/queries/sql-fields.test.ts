@@ -25,8 +25,9 @@ await store("orders", [
   {
     id: 1,
     City: "Ulm",
-    price: "10.50",
-    paid: "TRUE",
+    price: 10.5,
+    fee: "10.50",
+    paid: true,
     zip: "01067",
     day: "2024-05-01",
     at: "2024-03-30T23:30:00Z",
@@ -37,8 +38,10 @@ await store("orders", [
   {
     id: 2,
     City: "Ulm",
-    price: "9",
-    paid: "false",
+    price: 9,
+    fee: "9",
+    paid: false,
+    seen: "5 Jan 2024",
     zip: "80331",
     day: "2024-05-02",
     at: "2024-03-31 22:30:00+00",
@@ -56,6 +59,7 @@ await store("orders", [
     odd: "n/a",
     last: 1_714_557_600,
     "a.b": 5,
+    seen: "12 Dec 2023",
   },
 ]);
 await store("users", [
@@ -64,10 +68,14 @@ await store("users", [
 ]);
 await post("topics", { name: "empty" });
 const ODD = [
-  '{"oid":"x","p":10.00,"q":4,"v":"1.10","t":"2024-05-02T00:00:00Z","n":7,"d":{"n":2.0}}',
+  '{"oid":"x","p":10.00,"q":4,"v":"1.10","t":"2024-05-02T00:00:00Z","n":7,"is":"true","value":1}',
   '{"oid":"y","p":6.00,"q":3,"v":"1.1"}',
 ];
 await store("odd", ODD);
+await store("mixed", [{ n: 10 }, { n: 9 }]);
+await post("topics/mixed/produce?partition=0", "not JSON");
+
+const ZONED = "date_trunc('day', at, 'Europe/Berlin')";
 
 test.each([
   [
@@ -78,81 +86,80 @@ test.each([
     ],
   ],
   ["select o.actor.login from orders o where actor.login > 'b'", [["bob"]]],
-  ["select a.b, last from orders where last", [[5, 1_714_557_600]]],
+  ['select "a.b", last from orders where last > 0', [[5, 1_714_557_600]]],
   ["select id from orders order by price desc limit 1", [[1]]],
+  ["select to_number(fee) from orders order by 1", [[9], [10.5], [null]]],
+  ["select min(to_time(seen)) from orders", [["2023-12-12 00:00:00"]]],
   ["select zip from orders where paid", [["01067"]]],
-  ["select id from orders where paid = 'false' or paid is null", [[2], [3]]],
+  ["select paid from orders", [[true], [false], [null]]],
+  [
+    'select v, "is" from odd',
+    [
+      ["1.10", "true"],
+      ["1.1", null],
+    ],
+  ],
+  [
+    "select odd::varchar, try_cast(odd as double), to_number(odd) from orders where id > 1",
+    [
+      ["1", 1, 1],
+      ["n/a", null, null],
+    ],
+  ],
+  ["select field_key, _key from orders where id = 1", [["k", null]]],
+  ["select field_value, _value, value->>'n' from odd where q = 4", [[1, ODD[0], 7]]],
   [
     "select day, at from orders where day = '2024-05-01T00:00Z'",
     [["2024-05-01", "2024-03-30 23:30:00"]],
   ],
   ["select id from orders where at >= '2024-04-01T13:00+01:00'", [[3]]],
-  ["select day = '2024-05-01T00:00Z' first from orders limit 1", [[1]]],
   ["select day from orders where id = 1 union all select 'total'", [["2024-05-01"], ["total"]]],
-  ["select day from orders intersect select '2024-05-01'", [["2024-05-01"]]],
+  ["select coalesce(day, at) from orders where id = 1", [["2024-05-01 00:00:00"]]],
   [
-    "select case when id = 1 then day else substr(day, 1, 7) end from orders where id < 3",
-    [["2024-05-01"], ["2024-05"]],
-  ],
-  ["select nullif(day, at), nullif(id, at) from orders where id = 1", [["2024-05-01", 1]]],
-  ["select min(iif(id = 1, at, '2024-03-30T09:00Z')) from orders", [["2024-03-30 09:00:00"]]],
-  [
-    `with x as (select date_trunc('month', day) m from orders union all select 'total')
-     select sum(m = '2024-05'), sum(m between '2024-04' and '2024-05') from x`,
-    [[2, 2]],
-  ],
-  [
-    `with x as (select day d from orders union all select strftime('%Y-%m', day) from orders)
-     select sum(cast(d as text) = '2024-05-01'), sum(cast(d as text) = '2024-05') from x`,
-    [[1, 2]],
-  ],
-  [
-    `with recursive hours(h) as (select date_trunc('hour', min(at)) from orders
-       union all select datetime(h, '+1 hour') from hours where h < '2024-03-31T02:00Z')
+    `with recursive hours(h) as (select min(date_trunc('hour', at)) from orders
+       union all select h + interval 1 hour from hours where h < '2024-03-31T02:00Z')
      select count(*) from hours`,
     [[4]],
   ],
-  ["select max(distinct at) = '2024-04-01T12:00Z' from orders", [[1]]],
-  ["select iif(id = 1, to_time(1714640400), at) from orders limit 1", [["2024-05-02 09:00:00"]]],
-  ["select iif(id = 1, '5-Jan-2024', day) from orders limit 1", [["2024-01-05"]]],
-  ["select date_trunc('month', day) = '2024-05' from orders where id = 2", [[1]]],
   [
-    "select id from (select id, lead(day, 1, at) over (order by id) p from orders) where p = '2024-05-02'",
-    [[1]],
+    "select to_time(1714640400), unixepoch(at) from orders limit 1",
+    [["2024-05-02 09:00:00", 1_711_841_400]],
   ],
-  ["select coalesce(day, at) from orders where id = 1", [["2024-05-01 00:00:00"]]],
-  ["select distinct paid = 'true' from orders", [[1], [0], [null]]],
-  ["select count(distinct day = at) from orders", [[1]]],
-  ["select coalesce(day, 7), coalesce(day, 'none') from orders where id = 3", [[7, "none"]]],
-  [`select lag(at, 1, '2024-03-30T09:00Z') over (order by id) < at from orders limit 1`, [[1]]],
-  ["select day from orders where id = 1 except select date('2024-05-01')", []],
+  ["select id from orders where date(at) >= '2024-04-01T00:00:00Z'", [[3]]],
+  ["select id from orders where to_time(last) = '2024-05-01 10:00:00'", [[3]]],
+  ["select date_part('hour', t, 'America/New_York'), n / 2 from odd where q = 4", [[20, 3.5]]],
+  ["select date_trunc('day', day, 'America/New_York') from orders limit 1", [["2024-05-01"]]],
+  [`select ${ZONED} from orders`, [["2024-03-31"], ["2024-04-01"], ["2024-04-01"]]],
+  [`select id from orders where ${ZONED} = '2024-03-31'`, [[1]]],
   [
-    "select max(day) from orders union all select max(at) from orders",
-    [["2024-05-02"], ["2024-04-01 12:00:00"]],
+    "select date_part('hour', last), date_trunc('week', last * 1000) from orders where last > 0",
+    [[10, "2024-04-29"]],
   ],
-  ["select tags->>0 from orders where tags is not null", [["a"]]],
-  ["select login from orders o join users u on o.id = u.id", [["ann"], ["cat"]]],
-  ["select login from orders join users using (id)", [["ann"], ["cat"]]],
-  ["select city, sum(price) as price from orders group by 1 having price > 15", [["Ulm", 19.5]]],
-  ["select anything from empty", []],
-  ["select round(price) as price from orders where price > 10", [[11]]],
-  ["select date_part('hour', t, 'America/New_York'), n / 2 from odd where q = 4", [[20, 3]]],
+  ["select tags->>0, tags[1] from orders where tags is not null", [["a", "a"]]],
+  ["select login from orders o join users u on o.id = u.id order by 1", [["ann"], ["cat"]]],
+  ["select login from orders join users using (id) order by 1", [["ann"], ["cat"]]],
+  ["select actor.login from orders join users actor2 using (id) where id = 1", [["ann"]]],
   [
     "with a as (select id from orders), b as (select id from users) select count(*) from a natural join b",
     [[2]],
   ],
   [
-    "select login as zip from users where login not in (select zip from orders)",
+    "select city, sum(price) as price from orders group by 1 having sum(price) > 15",
+    [["Ulm", 19.5]],
+  ],
+  ["select round(price) as price from orders where price > 10", [[11]]],
+  [
+    "select login as zip from users where login not in (select zip from orders) order by 1",
     [["ann"], ["cat"]],
   ],
   [
-    "select city, count(*) as id from orders where id > 1 group by 1",
+    "select city, count(*) as id from orders where id > 1 group by 1 order by 1",
     [
       ["Rom", 1],
       ["Ulm", 1],
     ],
   ],
-  ["select actor.login from orders join users actor2 using (id) where id = 1", [["ann"]]],
+  ["select anything from empty", []],
   [
     "select oid, p / q from odd",
     [
@@ -160,98 +167,51 @@ test.each([
       ["y", 2],
     ],
   ],
-  ["select id from orders where date(at) >= '2024-04-01T00:00:00Z'", [[3]]],
-  ["select id from orders where to_time(last) >= '2024-05-01 11:00:00'", []],
+  ["select offset, _value, headers from odd where q = 4", [[0, ODD[0], null]]],
+  ["select stddev(id), percentile(id, 75), median(price) from orders", [[1, 2.5, 9.75]]],
   [
-    "select id from (select id, lag(at) over (order by id) as p from orders) where p > '2024-03-31T09:00Z'",
-    [[3]],
+    "select n, value->>'n' from mixed order by 2",
+    [
+      [9, 9],
+      [10, 10],
+      [null, null],
+    ],
   ],
-  ["select (select max(at) from orders) > '2024-04-01T11:00Z'", [[1]]],
-  ["select date_trunc('day', day, 'America/New_York') from orders limit 1", [["2024-05-01"]]],
-  ["select offset, value, headers from odd where q = 4", [[0, ODD[0], null]]],
-  [
-    "select date_trunc('day', at, 'Europe/Berlin') from orders",
-    [["2024-03-31"], ["2024-04-01"], ["2024-04-01"]],
-  ],
-  [
-    "select date_part('hour', last), date_trunc('week', last * 1000) from orders where last",
-    [[10, "2024-04-29"]],
-  ],
-  ["select stddev(id), stddev_pop(1) from orders", [[1, 0]]],
-  ["select id from orders where city regexp '^R.m$'", [[3]]],
+  ["select count(*) from mixed l, mixed r where l.value->>'n' = r.value->>'n'", [[2]]],
+  [`select (e.value->>'n')::int from json_each('[{"n":1}]') e`, [[1]]],
+  ["select 'nan'::double, '-inf'::double", [["NaN", "-Infinity"]]],
 ])("%s", async (statement, rows) => {
   const reply = await sql(statement);
-  expect([reply.message, reply.rows, reply.stats?.warnings]).toEqual([undefined, rows, undefined]);
+  expect([reply.message, reply.rows]).toEqual([undefined, rows]);
 });
 
 const [AT, DAY] = ["'2024-03-31T01:30+02:00'", "'2024-05-01T00:00Z'"];
 test.each([
-  `case at when ${AT} then 1 end`,
-  `case at when '2020-01-01' then 0 when ${AT} then 1 else 0 end`,
-  `case ${AT} when at then 1 end`,
-  "case paid when 'true' then 1 end",
-  `at in (select ${AT})`,
-  `at in (select ${AT} union select '2020-01-01' order by 1)`,
-  `at in (values (${AT}))`,
-  "at in times",
-  `not at not in (select ${AT})`,
-  "paid in (select 'TRUE')",
+  `case at when ${AT} then true end`,
+  `at in (select timestamptz '2024-03-31T01:30:00+02:00')`,
   `id = 1 and ${AT} in (select at from orders)`,
-  "id = 1 and day in (select datetime(day) from orders)",
-  "id = 1 and datetime(day) in (select day from orders)",
   `${AT} in (day, at)`,
-  `(at, id) = (${AT}, 1)`,
-  `(${DAY}, ${AT}) = (day, at)`,
-  `(at, id) <= (${AT}, 1)`,
-  `(id, at, day) in (select 1, ${AT}, ${DAY})`,
-  `(id, at) in (values (1, ${AT}))`,
-  `(at, id) = (select ${AT}, 1)`,
   `(id, ${AT}) in (select id, at from orders)`,
   `${AT} between at and day`,
-  "'2024-05-01' between day and datetime(day)",
-  `${AT} is at`,
   `at is not distinct from ${AT}`,
-  `(at is distinct from ${AT}) = 0`,
-  `${AT} >= at = 1`,
-  `at collate nocase = ${AT}`,
   `nullif(at, ${AT}) is null`,
-  `max(at, ${AT}) = ${AT}`,
-  `coalesce(at, '2020-01-01') = ${AT}`,
   `coalesce(day, at) = ${DAY}`,
-  `iif(id = 1, ${DAY}, at) = '2024-05-01'`,
-  `if(id = 1, at, null) = ${AT}`,
-  `if(id = 2, null, id = 1, ${AT}, at) = '2024-03-30 23:30:00'`,
-  `id = 1 and ${AT} between (select min(at) from orders) and (select min(at) from orders)`,
-  `iif(id = 1, ${AT}, at) || '' = '2024-03-30 23:30:00'`,
-  `iif(id = 1, ${AT} || '', at) || '' = ${AT}`,
-  "id = 1 and coalesce(nullif(at, at), 1714719600) > '2024-05-01'",
-  "id = 1 and coalesce(nullif(day, day), '20240503') = '20240503'",
-  `at in (with x as (select at from orders where 0 union all select t from times) select * from x)`,
-  `at in (select at from (select at from orders where 0 union all values (${AT})))`,
-  `at = coalesce((select at from orders where 0 union select t from times), null)`,
-  `id = 1 and (select distinct at = ${AT}) and (select all paid = 'true')`,
-  `id = 1 and datetime(at, '+' || id || ' hours') = '2024-03-31T00:30Z'`,
-  `coalesce(nullif(paid, 'false'), at = ${AT} and at = ${AT})`,
-  "paid = not false",
-  "id = 1 and coalesce(at, 'never') <> 'never' and nullif(at, 'n/a') = at",
-  `at in (select at from orders where 0 union select t from times)`,
-  `at = (select ${AT} where ${"1 = 1 and ".repeat(40)} 1)`,
   `${"id < 9 and ".repeat(250)} at = ${AT}`,
-])("times and booleans are compared as such in %s", async (condition) => {
-  const reply = await sql(
-    `with times(t) as (select ${AT}) select id from orders where ${condition}`,
-  );
-  expect([reply.message, reply.rows, reply.stats?.warnings]).toEqual([undefined, [[1]], undefined]);
+])("times are compared as such in %s", async (condition) => {
+  const reply = await sql(`select id from orders where ${condition}`);
+  expect([reply.message, reply.rows]).toEqual([undefined, [[1]]]);
 });
 
-test("a parameter beside a time is read as one, and the reply names the types", async () => {
+test("a parameter beside a time is read as one, and the reply names the columns as written, and the types", async () => {
   const { columns, rows, stats } = await sql({
-    sql: "select actor.login, price, paid, zip, day, tags from orders where at < ?",
-    params: [Date.UTC(2024, 2, 31)],
+    sql: "select actor.login, price, paid, zip, day, tags, id  +  1 from orders where at < ?",
+    params: ["2024-03-31T00:00Z"],
   });
-  expect(columns).toEqual(["actor.login", "price", "paid", "zip", "day", "tags"]);
-  expect(rows).toEqual([["ann", 10.5, 1, "01067", "2024-05-01", '["a"]']]);
+  expect(columns).toEqual(["actor.login", "price", "paid", "zip", "day", "tags", "id  +  1"]);
+  expect(rows).toEqual([["ann", 10.5, true, "01067", "2024-05-01", ["a"], 2]]);
   expect(stats.tables.orders.columns).toEqual({
+    id: "number",
+    actor: "json",
     "actor.login": "text",
     price: "number",
     paid: "boolean",
@@ -262,108 +222,58 @@ test("a parameter beside a time is read as one, and the reply names the types", 
   });
 });
 
-test("a recursive column of times and dates is joined as times, and warns of its spellings", async () => {
-  const { rows, stats } = await sql(
-    `with recursive days(d) as (select datetime(min(day)) from orders union all select date(d, '+1 day') from days where d < '2024-05-02')
-     select count(id) from days left join (select id, datetime(day) t from orders) on t = d group by d`,
-  );
-  expect([rows, stats.warnings]).toEqual([[[1], [1]], [expect.stringMatching(/union all takes/)]]);
-});
-
-test("* has no fields", async () => {
-  const { columns } = await sql("select *, id from (select * from orders where price > 1)");
-  expect(columns).toEqual(["partition", "offset", "time_ms", "key", "value", "headers", "id"]);
+test("* has the built-in columns and then the fields, also those that a name would not get", async () => {
+  const { columns, rows } = await sql("select * from orders");
+  const column = (name) => rows.map((row) => row[columns.indexOf(name)]);
+  expect(columns.slice(0, 7)).toEqual([
+    "partition",
+    "offset",
+    "time_ms",
+    "key",
+    "value",
+    "headers",
+    "id",
+  ]);
+  expect(["odd", "field_key", "actor"].map(column)).toEqual([
+    [null, 1, "n/a"],
+    ["k", null, null],
+    [{ login: "ann" }, { login: "bob" }, null],
+  ]);
 });
 
 test.each([
-  ["select prise from orders", /did you mean price\?/],
-  ["select id, to from orders", /name of a field, write it in double quotes/],
-  ["select pirce from orders", /did you mean price\?/],
-  ["select tags.name from orders", /If tags is a list/],
-  ["select tags[1] from orders", /Write list->>1/],
+  ["select prise from orders", /The nearest is price/],
+  [
+    { sql: "select tags from orders", records_max: 1 },
+    /No record that was read has the field tags/,
+  ],
+  ["select user from orders", /has the field user/],
+  ["select id, to from orders", /keyword.*double quotes/],
+  ["select tags.name from orders", /not a struct/],
+  ["select tags[0] from orders", /first item of a list is \[1\]/],
   ["select city from orders natural join users", /name the fields with using/],
-  ["select id from orders, json_each(tags)", /ambiguous column name: id/],
   ["select city from orders natural join (select 1 as id)", /natural join would compare/],
-  ["select login from orders", /did you mean actor\.login\?/],
-  ["select id from orders, users", /field of orders and of users/],
-  ["select date_trunc('eon', at) from orders", /must be one of year/],
-])("%s is refused", async (statement, message) => {
-  expect(await sql(statement)).toMatchObject({
+  ["select id from orders, users", /orders\.id.*users\.id/],
+  ["select key from orders", /field_key for the field, or _key for the column/],
+  ["select value from odd", /field_value for the field, or _value for the column/],
+  ["select odd from orders", /such as 1 and "n\/a", which have no common type/],
+  ["select sum(fee) from orders", /Strings stay text, as in fee/],
+  ["select id from orders order by fee", /ordered as text\. Write to_number\(fee\)/],
+  ["select max(seen) from orders", /ordered as text\. Write to_time\(seen\)/],
+  ["select 1 from orders o join users u on o.id = u.login", /Could not convert string 'ann'/],
+  ["select 1 from orders where day = 'May'", /"May"/],
+  ["select date_trunc('eon', at) from orders", /"eon" not recognized/],
+  ["select timestamp '2024-05-01 12:00:00+02'", /write timestamptz/],
+  [`select id from orders where ${ZONED} < at`, /compares only with a constant/],
+  ["select id / 0 from orders", /by zero/i],
+  ["select id // 0 from orders", /by zero/i],
+  ["select price % (id - 1) from orders", /by zero/i],
+  [`select e.value->>'n' from json_each('[{"n":1}]') e`, /cast its result/],
+])("%j is refused", async (body, message) => {
+  expect(await sql(body)).toMatchObject({
     error: "invalid_sql",
     message: expect.stringMatching(message),
   });
-});
-
-test.each([
-  ["select odd from orders", /mixed values, such as 1 and "n\/a"/],
-  ["select date(at) as day, count(*) from orders group by day", /day means the alias/],
-  ["select city as id, id as own from orders group by city, id", /id means the field/],
-  ["select v from odd", /"1.1" and "1.10", which count as one number/],
-  ["select oid from odd", /does not mean the field of odd/],
-  [
-    "with w(id) as (values (7)) select id from w where id not in (select id from users)",
-    /does not mean the field of users/,
-  ],
-  ["select price as id from orders where id > 1", /In where, id means the field/],
-  ["select id from orders where at > current_date - 7", /a date counts as its year/],
-  ["select at from orders intersect select '2024-03-30T23:30Z'", /intersect takes it as a string/],
-  ["select day d from orders except select at as t from orders", /except takes it as a string/],
-  [
-    "select coalesce(at, '9999-12-31') from orders union select coalesce(null, '9999-12-31')",
-    /union takes it as a string/,
-  ],
-  [
-    "select 1 from orders where iif(id = 1, strftime('%Y-%m', day), day) = '2024-05-01'",
-    /2024-05 is compared as 2024-05-01/,
-  ],
-  ["select '2024-05-01T00:00Z' union select day from orders", /union takes it as a string/],
-  [
-    "with a as (select day from orders), b as (select at from orders) select * from a except select * from b",
-    /except takes it as a string/,
-  ],
-  [
-    "select 1 from (select at t from orders) join (select day t from orders) using (t)",
-    /has the types time and date/,
-  ],
-  [
-    "select 1 from (select at t from orders) natural join (select day t from orders)",
-    /has the types time and date/,
-  ],
-  [
-    "select 1 from orders join (select login as id from users) using (id)",
-    /has the types number and text/,
-  ],
-  ["select 1 from orders join (select '2024-03-30T23:30Z' at) using (at)", /types time and text/],
-  ["select 'x' union select day from orders except select '2024-05-01T00:00Z'", /except takes it/],
-  [
-    "select distinct d from (select day d from orders union all select at from orders)",
-    /union all takes it/,
-  ],
-  ["select prise from orders, empty", /did you mean price/],
-  ["select key from orders", /built-in one, which hides the field/],
-  ["select value->>'city' from orders", /has the path city.*did you mean City/],
-  ["select date(value->>'at') from orders", /is null for values of orders such as "2024-03-31/],
-  [
-    "select 1 from orders o join users u on o.id = u.login",
-    /compared with login of users, which is text/,
-  ],
-  ["select 1 from orders where day = 'May'", /compared with "May", which is none/],
-  [{ sql: "select tags from orders", records_max: 1 }, /in none of the records that were loaded/],
-])("%j warns", async (body, warning) => {
-  expect((await sql(body)).stats.warnings.join("\n")).toMatch(warning);
-});
-
-test("a join by ->> keeps its rows and their order, also beside a record that is no JSON", async () => {
-  const rows = Array.from({ length: 50 }, (_, i) => ({ n: i, k: (i * 7) % 5 }));
-  await store("lefts", rows);
-  await store("rights", rows);
-  const pairs = (on) =>
-    sql(`select l.offset, r.offset from lefts l, rights r where json_valid(r.value) and ${on}`);
-  const scanned = await pairs("l.value->>'k' - (r.value->>'k') = 0");
-  expect(scanned.rows).toHaveLength(500);
-  expect((await pairs("l.value->>'k' = r.value->>'k'")).rows).toEqual(scanned.rows);
-  await post("topics/rights/produce?partition=0", "not JSON");
-  expect((await pairs("l.value->>'k' = r.value->>'k'")).rows).toEqual(scanned.rows);
 });
 
 test("a subquery that looks a field up does not read all pairs", async () => {
@@ -380,25 +290,4 @@ test("a subquery that looks a field up does not read all pairs", async () => {
     "select count((select max(b.offset) from more b where b.id = a.id)) from many a",
   );
   expect(most.rows).toEqual([[1]]);
-});
-
-test("comparisons of times keep their indexes", async () => {
-  const visit = (_, i) => {
-    const at = new Date(Date.UTC(1970, 0, 1 + i, 6)).toISOString();
-    return { user: i >> 1, at, day: at.slice(0, 10) };
-  };
-  await store("visits", Array.from({ length: 40_000 }, visit));
-  const latest = "from visits b where b.user = a.user";
-  for (const [statement, count] of [
-    [`select count(*) from visits a where at in (select max(at) ${latest})`, 20_000],
-    [`select count(*) from visits a where day in (select max(at) ${latest})`, 0],
-    [
-      `with x as (select coalesce(day, '2024-05-01') d, count(*) from visits group by 1)
-       select count(*) from x join x y on x.d = y.d`,
-      40_000,
-    ],
-  ]) {
-    const { message, rows } = await sql(statement);
-    expect([message, rows]).toEqual([undefined, [[count]]]);
-  }
 });

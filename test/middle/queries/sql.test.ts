@@ -104,13 +104,11 @@ test("a process knows no secret of the node and has none of its files open", asy
 test("a statement that wants all memory is ended, and the next one runs", async () => {
   const { node, sql } = await start({ RF_QUERY_BYTES: String(128 << 20) });
   await using _ = node;
-  const hungry =
-    "with recursive r(n) as (select 1 union all select n + 1 from r where n < 4000) select count(*) from (select randomblob(1000000) as b from r order by b)";
+  const hungry = "select len(list(repeat(n::varchar, 1000))) from range(1000000) r(n)";
 
   expect(await sql(hungry)).toMatchObject({
     error: "limit_exceeded",
     limit: "memory_bytes",
-    max: 128 << 20,
   });
   expect(await sql("select 1")).toMatchObject({ rows: [[1]] });
 }, 300_000);

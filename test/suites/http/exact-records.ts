@@ -282,17 +282,15 @@ export function exactRecordTests(client: () => ContractClient): void {
         (await client().post("/broker/sql", { sql: text.replace("$t", `"${topic}"`), tables }))
           .json;
 
-      expect((await sql("select * from $t")).columns).toHaveLength(6);
-      const aliased = await sql("select *, 3 as event_time_ms from $t where event_time_ms = 3");
-      expect([aliased.columns.length, aliased.rows.length]).toEqual([7, 2]);
+      expect((await sql("select * from $t")).columns.slice(5)).toEqual(["headers", "n"]);
       const text = "select value is null, t.event_time_ms, header_list ->> '$[0].name' from $t t";
       for (const tables of [
         undefined,
         { [topic]: { topic, decode: { type: "json", on_error: "fail" } } },
       ])
         expect((await sql(text, tables)).rows).toEqual([
-          [1, 2 ** 40, "a"],
-          [0, null, null],
+          [true, 2 ** 40, "a"],
+          [false, null, null],
         ]);
     });
 

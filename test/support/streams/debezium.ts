@@ -42,15 +42,15 @@ const COLUMNS = [
   ["days[]", "min max", DAYS],
 ];
 
-/** Pairs of statements with one row. Sums are rounded, because SQLite adds doubles. */
+/** Pairs of statements with one row. */
 export const QUESTIONS = COLUMNS.map(([name = "", aggregates = "", form = ""]) => {
   const column = name.replace("[]", "");
   const isList = column !== name;
   const select = (cell: (aggregate: string) => string) => aggregates.split(" ").map(cell).join();
   const theirs = select((it) => form.replace("%", `${it}(${isList ? "item" : column})`));
-  const ours = select((it) => (it === "sum" ? "round(sum(x), 6)" : `${it}(x)`));
+  const ours = select((it) => `${it}(x)`);
   const cells = isList
-    ? `select e.value as x from ${TOPIC} t, json_each(t.value, '$.after.${column}') e`
+    ? `select unnest(after.${column}) as x from ${TOPIC}`
     : `select ${after(column)} as x from ${TOPIC}`;
   return {
     column,
@@ -58,12 +58,3 @@ export const QUESTIONS = COLUMNS.map(([name = "", aggregates = "", form = ""]) =
     ayder: `select ${ours} from (${cells})`,
   };
 });
-
-/** The columns whose answers differ from PostgreSQL's, each with its statement and a part of its warning. */
-export const WARNED = Object.entries({
-  wide: "over 15 digits",
-  due: "days since 1970",
-  ends: "microseconds since 1970",
-  term: "30.4375 days",
-  zoned_clock: "string in UTC",
-}).map(([column, warning]) => ({ ayder: `select max(${after(column)}) from ${TOPIC}`, warning }));

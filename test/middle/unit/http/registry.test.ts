@@ -6,7 +6,7 @@ import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { ContractClient, freshName } from "../../../suites/http/client.ts";
 import { runCommand } from "../../../support/process/node.ts";
 import { type HttpNode, startHttpNode } from "../../../support/sim/http-node.ts";
-import { FIXTURE, QUESTIONS, WARNED } from "../../../support/streams/debezium.ts";
+import { FIXTURE, QUESTIONS } from "../../../support/streams/debezium.ts";
 import {
   append,
   encodedProto,
@@ -18,6 +18,7 @@ import {
 } from "../../../support/streams/registry.ts";
 
 const decode = { type: "registry" };
+const skipping = { decode: { ...decode, on_error: "skip" } };
 const ORDER = recordOf("shop.Order", { id: "long", city: "string" });
 const ORDER_2 = recordOf("shop.Order", { id: "long", city: "string", note: "string" });
 const KEY = recordOf("shop.Key", { id: "long" });
@@ -93,7 +94,7 @@ test("SQL decodes each record by its own schema, also a deleted one, and the key
   ]);
 });
 
-test("SQL and queries tell the type of a record, and select * keeps its columns", async () => {
+test("SQL and queries tell the type of a record, and select * has it only if it is named", async () => {
   const text =
     'syntax = "proto3"; message Placed { string id = 1; } message Gone { string id = 1; }';
   const id = await register(text, PROTO);
@@ -108,10 +109,10 @@ test("SQL and queries tell the type of a record, and select * keeps its columns"
   expect((await sql("select value_type from typed")).rows.flat()).toEqual(types);
   const both = await sql("select value_type, header_list, event_time_ms from typed");
   expect(both.rows).toEqual(types.map((type) => [type, null, null]));
-  expect((await sql("select * from typed")).columns).toHaveLength(6);
-  expect((await sql("select * from typed where header_list is null")).columns).toHaveLength(8);
-  const aliased = await sql("select 7 as value_type from typed where value_type = 7");
-  expect(aliased.rows).toHaveLength(5);
+  expect((await sql("select * from typed")).columns).not.toContain("value_type");
+  expect((await sql("select * from typed where value_type is null")).columns).toContain(
+    "value_type",
+  );
   const { json } = await client.post("/broker/query", {
     source: { topic: "typed", decode },
     transform: { emit_rows: 9, left_fields: ["$value_type"] },
@@ -135,12 +136,12 @@ test("the records of a union are named, and a field with the same name stays", a
     '{"n":1,"@type":"a.Placed"}',
     '{"@type":1,"@@type":"a.Gone"}',
   ]);
-  const placed = "select offset from events where value->>'$.payload.@type' = 'a.Placed'";
+  const placed = "select offset from events where (value->>'$.payload.@type')::text = 'a.Placed'";
   expect((await sql(placed)).rows).toEqual([[1]]);
 });
 
-test("records of a real Debezium give PostgreSQL's answers, or a warning", async () => {
-  const { schemas, records, connectJson, answers } = await Bun.file(FIXTURE).json();
+test("records of a real Debezium give PostgreSQL's answers, and queries warn of units", async () => {
+  const { schemas, records, answers } = await Bun.file(FIXTURE).json();
   const registeredIds: number[] = [];
   for (const schema of schemas) registeredIds.push(await register(schema));
   const entries = records.map((base64) => {
@@ -148,15 +149,10 @@ test("records of a real Debezium give PostgreSQL's answers, or a warning", async
     return { value: framed(registeredIds[bytes.readUInt32BE(1) - 1]!, bytes.subarray(5)) };
   });
   await write("shop.public.kinds", entries);
-  const aboutFields = ({ warnings = [] }) => warnings.filter((text) => text.startsWith("Field"));
   for (const { column, ayder } of QUESTIONS) {
-    const { rows, stats } = await sql(ayder);
-    expect([column, rows[0]]).toEqual([column, answers[column]]);
-    const hasUnit = ["day", "at", "at_ms", "clock", "span", "days"].includes(column);
-    expect([column, aboutFields(stats).length]).toEqual([column, hasUnit ? 1 : 0]);
+    const { rows, message } = await sql(ayder);
+    expect([column, message ?? rows[0]]).toEqual([column, answers[column]]);
   }
-  for (const { ayder, warning } of WARNED)
-    expect(aboutFields((await sql(ayder)).stats)).toEqual([expect.stringContaining(warning)]);
 
   const days = [expect.stringContaining("day of shop.public.kinds is in days")];
   const pasted = {
@@ -171,14 +167,6 @@ test("records of a real Debezium give PostgreSQL's answers, or a warning", async
     });
     expect(json.stats.warnings).toEqual(days);
   }
-
-  await write("enveloped", [{ value: connectJson }]);
-  const sum = "select sum(value->>'$.payload.after.price') from enveloped";
-  const { stats } = await sql(sum, { decode: undefined });
-  expect(stats.warnings).toEqual([
-    expect.stringContaining("used as a number"),
-    expect.stringContaining("base64"),
-  ]);
 });
 
 test("Avro is joined with Protobuf and with plain JSON", async () => {
@@ -211,7 +199,7 @@ test("what cannot be decoded is counted and named, and a new schema is known at 
   const topic = freshName();
   const late = framedAvro(90, KEY, { id: 1 });
   await write(topic, [{ value: late }, { value: framed(1, [2]) }, { key: late, value: "{}" }]);
-  const statsOf = async () => (await sql(`select * from "${topic}"`)).stats.tables[topic];
+  const statsOf = async () => (await sql(`select * from "${topic}"`, skipping)).stats.tables[topic];
 
   expect(await statsOf()).toMatchObject({
     skipped: 2,
@@ -222,12 +210,11 @@ test("what cannot be decoded is counted and named, and a new schema is known at 
   const stats = await statsOf();
   expect([stats.skipped, stats.undecoded_keys]).toEqual([1, undefined]);
   expect(stats.first_skipped.reason).toStartWith("Does not fit schema 1: ");
-  const strict = { decode: { ...decode, on_error: "fail" } };
-  expect((await sql(`select * from "${topic}"`, strict)).error).toBe("undecodable_record");
+  expect((await sql(`select * from "${topic}"`)).error).toBe("undecodable_record");
 });
 
 test("without a decoder the advice names the registry, and a pasted schema beside it is refused", async () => {
-  const statement = "select value->>'id' from orders";
+  const statement = "select id from orders";
   expect((await sql(statement, { decode: undefined })).message).toContain('"type":"registry"');
   const { json } = await client.post("/broker/query", { source: { topic: "orders" } });
   expect(json.stats.first_skipped.reason).toContain('"type":"registry"');
@@ -399,7 +386,7 @@ test("a dead letter is decoded in the context of its origin, or in the one that 
   });
   const [sold, known] = ['{"n":0}', '{"n":false}'];
   const select = (more = {}) =>
-    sql(`select value from "${topic}"`, { decode: { ...decode, ...more } });
+    sql(`select value from "${topic}"`, { decode: { ...skipping.decode, ...more } });
   const page = async (more = "") =>
     (
       await client.get(`/broker/topics/${topic}/messages?decode=registry&order=oldest${more}`)
@@ -446,7 +433,7 @@ test("a Protobuf record with too many values costs a statement only itself", asy
     [1, 300_000, 1].map((items) => ({ value: framed(id, [0], "\n\0".repeat(items)) })),
   );
 
-  const { rows, stats } = await sql("select offset from swollen");
+  const { rows, stats } = await sql("select offset from swollen", skipping);
 
   expect(rows.flat()).toEqual([0, 2]);
   expect(stats.tables.swollen.first_skipped.reason).toContain("more than 5000000 values");

@@ -111,7 +111,8 @@ const http =
 
 const valuesIn = (text: string): string => text.match(/old|new/g)?.join() ?? "";
 const values: Summary = (json) => valuesIn(JSON.stringify(json.messages ?? json.message ?? json));
-const sql = (more = {}): Ask => http("/broker/sql", values, { sql: "select * from t", ...more });
+const sql = (more = {}): Ask =>
+  http("/broker/sql", values, { sql: "select value from t", ...more });
 const query = (more = {}): Ask =>
   http("/broker/query", values, {
     source: { topic: "t", ...more },

@@ -73,6 +73,15 @@ export class JsonScanner {
     this.#pass(COLON);
   }
 
+  /** Passes these bytes if they come next. Returns whether they do. */
+  passIf(expected: Uint8Array): boolean {
+    const bytes = this.#bytes;
+    const { at } = this;
+    for (let i = 0; i < expected.length; i++) if (bytes[at + i] !== expected[i]) return false;
+    this.at = at + expected.length;
+    return true;
+  }
+
   /** Checks that only white space is left. */
   end(): void {
     if (this.peek() !== END) this.#fail();

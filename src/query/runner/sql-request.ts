@@ -56,6 +56,8 @@ export interface TableSource {
   readonly sinceMs?: number;
   /** Whether the SQL table's offset ranges cover all readable records that the request asks for. */
   readonly isWhole: boolean;
+  /** Whether the topic has readable records outside these ranges, also by the request's own wish. */
+  readonly isPart: boolean;
   /** How to decode the record values for the SQL table. Undefined: they are loaded as they are. */
   readonly decode?: Decoding;
 }

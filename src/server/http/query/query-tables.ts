@@ -116,8 +116,9 @@ function topicOf(
   );
 }
 
-/** The offset range to read from a partition, and the end of its readable records. */
+/** The offset range to read from a partition, and its readable range. */
 interface Part extends PartitionRange {
+  readonly startOffset: number;
   readonly nextOffset: number;
 }
 
@@ -148,6 +149,9 @@ async function sourceOf(
     ...(sinceMs !== undefined && { sinceMs }),
     isWhole: parts.every(
       ({ from, to, nextOffset }, i) => from === wanted.value[i]?.from && to >= nextOffset,
+    ),
+    isPart: parts.some(
+      ({ from, to, startOffset, nextOffset }) => from > startOffset || to < nextOffset,
     ),
     ...(decode !== undefined && { decode }),
   });
@@ -184,7 +188,7 @@ async function partsOf(
       const { startOffset, nextOffset } = topic.partition(partition);
       const first = Math.max(firsts[partition] ?? 0, startOffset);
       const from = Math.min(first, topic.writtenOffset(partition));
-      return { nextOffset, partition, from, to: Math.max(from, nextOffset) };
+      return { startOffset, nextOffset, partition, from, to: Math.max(from, nextOffset) };
     }),
   );
 }

@@ -93,7 +93,7 @@ export const DecodeBody = v.object({
   on_error: v.optional(
     oneOf(
       ["skip", "fail"],
-      "What to do with a record that cannot be decoded: skip it, or fail the request. Default: `fail` for a record with a schema in a query or join, otherwise `skip`.",
+      "What to do with a record that cannot be decoded: skip it, or fail the request. Default: `fail` for a record with a schema, otherwise `skip`.",
     ),
   ),
 });

@@ -2,7 +2,7 @@
 // operator gives text, which sorts 120 before 40.
 
 import { written } from "../../../../base/lib/sql-name.ts";
-import type { Database } from "./duckdb.ts";
+import { absent, mayLack } from "./absent.ts";
 import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
 import type { TableLoader } from "./load.ts";
 import type { Arrow, Path } from "./needs.ts";
@@ -10,8 +10,8 @@ import { KIND, type Shape } from "./shape.ts";
 import { callOf, replace, stringOf } from "./tree.ts";
 import { exact } from "./view.ts";
 
-/** Replaces each arrow of a statement by the call of a macro that reads its path. Throws `Refused`. */
-export function typeArrows(database: Database, tables: readonly TableLoader[]): void {
+/** Replaces each arrow of a statement by the call of a macro that reads its path, and returns the macros. Throws `Refused`. */
+export function typeArrows(tables: readonly TableLoader[]): readonly string[] {
   // Equal arrows must stay equal, as in `select` and `group by`.
   const macros = new Map<string, string>();
   for (const arrow of new Set(tables.flatMap(({ needs }) => needs.arrows))) {
@@ -19,16 +19,14 @@ export function typeArrows(database: Database, tables: readonly TableLoader[]): 
       arrow,
       tables.filter(({ needs }) => needs.arrows.includes(arrow)),
     );
-    const name = macros.getOrInsertComputed(body, () => {
-      database.run(`create macro arrow_${macros.size}(v) as ${body}`);
-      return `arrow_${macros.size}`;
-    });
-    replace(arrow.node, callOf(name, arrow.value));
+    replace(arrow.node, callOf(macros.getOrInsert(body, `arrow_${macros.size}`), arrow.value));
   }
+  return Array.from(macros, ([body, name]) => `${name}(v) as ${body}`);
 }
 
 function readerOf({ path, isCast }: Arrow, tables: readonly TableLoader[]): string {
   const shapes = tables.flatMap(({ stage }) => shapeAt(stage.root, path) ?? []);
+  if (shapes.length === 0) checkAbsent(path, tables);
   const all = shapes.reduce(merged, NONE);
   const isText = all.kinds !== 0 && (all.kinds & ~(STRINGS | NESTED)) === 0;
   const isDecimal = tables.some(({ decimals }) => decimals.has(`${path.at(-1)}`));
@@ -47,6 +45,27 @@ function readerOf({ path, isCast }: Arrow, tables: readonly TableLoader[]): stri
   if (type === undefined || type === "VARCHAR") return text;
   if (type === "NULL") return "null";
   return `${(all.kinds & KIND.empty) === 0 ? text : `nullif(${text}, '')`}::${type}`;
+}
+
+/** Refuses a path that no record has, unless they may lack it. A list can always be shorter. */
+function checkAbsent(path: Path, tables: readonly TableLoader[]): void {
+  const at = path.findLastIndex((_, i) =>
+    tables.some(({ stage }) => shapeAt(stage.root, path.slice(0, i))),
+  );
+  const key = path[at];
+  const parents = tables.flatMap((table) => {
+    const shape = shapeAt(table.stage.root, path.slice(0, at));
+    return shape === undefined ? [] : [{ table, shape }];
+  });
+  if (
+    typeof key === "string" &&
+    !parents.some(({ table, shape }) => (shape.kinds === 0 && at > 0) || mayLack(table, shape, key))
+  )
+    throw absent(
+      key,
+      parents.map(({ shape }) => shape),
+      spelled(path, written),
+    );
 }
 
 const spelled = (path: Path, spell: (key: string) => string): string =>

@@ -45,13 +45,17 @@ export function checkTraps(statement: Node, fields: ReadonlySet<string>): void {
       /^(?:list|array)_(?:extract|element)$/.test(functionOf(node));
     if (isItem && literalOf((node.children ?? argumentsOf(node))[1], "INTEGER") === "0")
       throw invalid("The first item of a list is [1], and that of JSON is ->>0");
+    const isSet = /^(?:INTERSECT|EXCEPT)$/.test(node.setop_type ?? "");
+    const items = isSet ? node.children?.flatMap((side) => side.select_list ?? []) : undefined;
+    for (const item of functionOf(node) === "row" ? argumentsOf(node) : (items ?? []))
+      if (/^\d{4}-\d\d-\d\d(?:[T ]\d|$)/.test(literalOf(item, "STRING") ?? ""))
+        throw invalid(
+          `Here '${item.literal?.text}' would be compared as text: cast it to timestamptz, date or varchar`,
+        );
     if (functionOf(node) === "current_setting") throw invalid("Statement cannot read settings");
     locals.check(node);
   });
 }
-
-/** A value if it is JSON, and otherwise null. */
-const jsonOf = (value: Node): Node => callOf("json_of", callOf("text_of", value));
 
 /** Rewrites the calls that a macro cannot. */
 export function adapt(statement: Node): void {
@@ -78,7 +82,7 @@ export function adapt(statement: Node): void {
       if (values !== undefined) replace(values, callOf("continuous", values));
     }
     if (name === "->>" && first !== undefined && second !== undefined)
-      replace(first, jsonOf(first));
+      replace(first, callOf("json_of", first));
   });
   // Replies show the start of a day as a date.
   for (const item of statement.select_list ?? [])
@@ -101,7 +105,7 @@ export function guardArrows(statement: Node): void {
       !isConversion(around.at(-1)) &&
       !path.literal.text?.includes("*")
     )
-      replace(node, callOf("no_number", jsonOf(value ?? {}), path));
+      replace(node, callOf("no_number", callOf("json_of", value ?? {}), path));
   });
 }
 

@@ -75,11 +75,17 @@ const SYMBOLS = {
 const TYPES = {
   double: 11,
   timestamp: 12,
+  date: 13,
+  time: 14,
+  interval: 15,
+  timetz: 30,
   varchar: 17,
   blob: 18,
   timestamptz: 31,
   timestamptz_ns: 42,
 } as const;
+
+type TypeName = keyof typeof TYPES;
 
 /** The schema of the tables that records are appended to. */
 export const STAGE = "stage";
@@ -104,6 +110,15 @@ const terminated = (text: string): Uint8Array => encodeText(`${text}\0`);
 const slotOf = (...handles: Address[]): BigUint64Array =>
   BigUint64Array.from(handles, (handle) => BigInt(handle ?? 0));
 const handleIn = (slot: BigUint64Array): Pointer => Number(slot[0]) as Pointer;
+
+/** Adds rows to a table. Its methods throw `Refused`. */
+export interface Appender {
+  /** Copies rows into memory that cannot spill. */
+  append(rows: number, vectors: readonly Vector[]): void;
+  /** Moves those rows into the table. */
+  flush(): void;
+  close(): void;
+}
 
 /** A database that lives for one request. Its methods throw `Refused`. */
 export class Database implements Disposable {
@@ -179,25 +194,33 @@ export class Database implements Disposable {
     }
   }
 
-  /** Appends rows to a table of `STAGE`. DuckDB copies them. */
-  append(table: string, rows: number, vectors: readonly Vector[]): void {
-    using held = new DisposableStack();
-    const appender = slotOf(null);
-    c.duckdb_appender_create(this.#connection, terminated(STAGE), terminated(table), appender);
-    held.defer(() => void c.duckdb_appender_destroy(appender));
-    const types = slotOf(...vectors.map(({ type }) => typeOf(type, held)));
-    const chunk = c.duckdb_create_data_chunk(types, vectors.length);
+  /** Begins to append to a table of `STAGE`, whose columns have these types. */
+  appender(table: string, columns: readonly Vector["type"][]): Appender {
+    const held = this.#resources.use(new DisposableStack());
+    const slot = slotOf(null);
+    c.duckdb_appender_create(this.#connection, terminated(STAGE), terminated(table), slot);
+    held.defer(() => void c.duckdb_appender_destroy(slot));
+    const types = slotOf(...columns.map((type) => typeOf(type, held)));
+    const [appender, chunk] = [handleIn(slot), c.duckdb_create_data_chunk(types, columns.length)];
     held.defer(() => c.duckdb_destroy_data_chunk(slotOf(chunk)));
-    for (const [i, { data, validity }] of vectors.entries()) {
-      const vector = c.duckdb_data_chunk_get_vector(chunk, i);
-      c.duckdb_vector_ensure_validity_writable(vector);
-      memoryAt(c.duckdb_vector_get_data(vector), data.length).set(data);
-      memoryAt(c.duckdb_vector_get_validity(vector), validity.length).set(validity);
-    }
-    c.duckdb_data_chunk_set_size(chunk, rows);
-    const handle = handleIn(appender);
-    if (c.duckdb_append_data_chunk(handle, chunk) !== 0 || c.duckdb_appender_flush(handle) !== 0)
-      this.#refuse(c.duckdb_appender_error(handle) ?? "Records cannot be loaded");
+    const settle = (state: number): void => {
+      if (state !== 0)
+        this.#refuse(c.duckdb_appender_error(appender) ?? "Records cannot be loaded");
+    };
+    return {
+      append: (rows, vectors) => {
+        for (const [i, { data, validity }] of vectors.entries()) {
+          const vector = c.duckdb_data_chunk_get_vector(chunk, i);
+          c.duckdb_vector_ensure_validity_writable(vector);
+          memoryAt(c.duckdb_vector_get_data(vector), data.length).set(data);
+          memoryAt(c.duckdb_vector_get_validity(vector), validity.length).set(validity);
+        }
+        c.duckdb_data_chunk_set_size(chunk, rows);
+        settle(c.duckdb_append_data_chunk(appender, chunk));
+      },
+      flush: () => settle(c.duckdb_appender_flush(appender)),
+      close: () => held.dispose(),
+    };
   }
 
   /** Defines a function from texts to a text. It gives null if an argument is null, or `compute` gives undefined. */
@@ -216,13 +239,35 @@ export class Database implements Disposable {
         c.duckdb_scalar_function_set_error(info, terminated(String(error)));
       }
     };
+    this.#register(
+      name,
+      Array.from({ length: arity }, () => "varchar"),
+      "varchar",
+      this.#callback(onChunk, "void", 3),
+    );
+  }
+
+  /** Declares a function that is never run, with the type of its result for each type of its argument. */
+  declare(name: string, results: Readonly<Partial<Record<TypeName, TypeName>>>): void {
+    const never = this.#callback(
+      (info: Pointer) =>
+        c.duckdb_scalar_function_set_error(info, terminated(`${name} gives only a type`)),
+      "void",
+      3,
+    );
+    for (const [from, to] of Object.entries(results))
+      this.#register(name, [from as TypeName], to, never);
+  }
+
+  #register(name: string, parameters: readonly TypeName[], result: TypeName, body: Address): void {
     using held = new DisposableStack();
-    const [defined, text] = [c.duckdb_create_scalar_function(), typeOf("varchar", held)];
+    const defined = c.duckdb_create_scalar_function();
     held.defer(() => c.duckdb_destroy_scalar_function(slotOf(defined)));
     c.duckdb_scalar_function_set_name(defined, terminated(name));
-    for (let i = 0; i < arity; i++) c.duckdb_scalar_function_add_parameter(defined, text);
-    c.duckdb_scalar_function_set_return_type(defined, text);
-    c.duckdb_scalar_function_set_function(defined, this.#callback(onChunk, "void", 3));
+    for (const type of parameters)
+      c.duckdb_scalar_function_add_parameter(defined, typeOf(type, held));
+    c.duckdb_scalar_function_set_return_type(defined, typeOf(result, held));
+    c.duckdb_scalar_function_set_function(defined, body);
     check(c.duckdb_register_scalar_function(this.#connection, defined), name);
   }
 
@@ -275,7 +320,7 @@ function check(state: number, subject: string): void {
   if (state !== 0) throw new Error(`DuckDB does not accept ${subject}`);
 }
 
-function typeOf(name: keyof typeof TYPES, held: DisposableStack): Address {
+function typeOf(name: TypeName, held: DisposableStack): Address {
   const type = c.duckdb_create_logical_type(TYPES[name]);
   held.defer(() => c.duckdb_destroy_logical_type(slotOf(type)));
   return type;

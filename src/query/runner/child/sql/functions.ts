@@ -5,43 +5,73 @@ import { JsonScanner } from "../../../../base/lib/json-scanner.ts";
 import { toNumber, toTime } from "../../../operators/mod.ts";
 import type { Database } from "./duckdb.ts";
 import { HALF_PAIR, withoutMark } from "./stage.ts";
+import { folded } from "./tree.ts";
 
-/** A macro with several forms takes the first whose types fit. Any number fits `double`. Only one form can have types. */
+const IS_NUMBER =
+  "regexp_matches(typeof(x), '^(U?(TINY|SMALL|BIG|HUGE)?INT(EGER)?|DOUBLE|FLOAT|DECIMAL.*)$')";
+
+/**
+ * Functions that only choose a type by that of their argument, for `cast_to_type`. A macro with typed parameters cannot, since it
+ * does not see the type of an aggregate or an alias. Any number fits `double`, and the types not listed keep theirs.
+ */
+const CHOICES = {
+  time_type: { double: "timestamptz", varchar: "timestamptz" },
+  continuous_type: { double: "double", varchar: "varchar", timestamptz_ns: "timestamptz_ns" },
+  day_type: { timestamp: "date", timestamptz: "date" },
+} as const;
+const KEPT = {
+  date: "date",
+  time: "time",
+  timetz: "timetz",
+  timestamp: "timestamp",
+  timestamptz: "timestamptz",
+  interval: "interval",
+} as const;
+
 const MACROS = [
   `to_number(x) as read_number(x::varchar, '.')::double, (x, mark) as read_number(x::varchar, mark)::double`,
-  `to_time(x double) as case
-      when x >= 1e12 and x < 1e13 then to_timestamp(x / 1000)
-      when x >= 1e9 and x < 1e10 then to_timestamp(x)
-      else read_time(x::varchar, 'number')::timestamptz end,
-    (x) as read_time(x::varchar, '')::timestamptz,
+  `unix_time(x) as case
+    when x >= 1e12 and x < 1e13 then to_timestamp(x / 1000)
+    when x >= 1e9 and x < 1e10 then to_timestamp(x)
+    else read_time(x::varchar, 'number')::timestamptz end`,
+  `to_time(x) as if(${IS_NUMBER}, unix_time(try_cast(x as double)), read_time(x::varchar, '')::timestamptz),
     (x, day_order) as read_time(x::varchar, day_order)::timestamptz`,
-  `known_time(x) as coalesce(to_time(x), if(nullif(x::varchar, '') is null, null, error('This is no time: ' || x)))`,
-  `time_in(x varchar) as known_time(x), (x) as x`,
-  `time_of(x double) as known_time(x), (x) as time_in(x)`,
+  `known_time(x) as coalesce(to_time(x), if(nullif(x::varchar, '') is null, null, error('This is no time: ' || x::varchar)))`,
+  `time_of(x) as if(${IS_NUMBER} or typeof(x) = 'VARCHAR', cast_to_type(known_time(x), time_type(x)), cast_to_type(x, time_type(x)))`,
   // A date without a time of day is the same in every zone.
-  `local_time(x date, zone) as x, (x, zone) as timezone(zone, time_of(x)::timestamptz)`,
+  `local_time(x, zone) as if(typeof(x) = 'DATE', try_cast(x as timestamp), timezone(zone, time_of(x)::timestamptz))`,
   `date_trunc(unit, x) as system.main.date_trunc(unit, time_of(x)),
     (unit, x, zone) as system.main.date_trunc(unit, local_time(x, zone))`,
   `date_part(unit, x) as system.main.date_part(unit, time_of(x)),
     (unit, x, zone) as system.main.date_part(unit, local_time(x, if(lower(unit) = 'epoch', 'UTC', zone)))`,
   `unixepoch(x) as floor(epoch(time_of(x)))::bigint, () as floor(epoch(now()))::bigint`,
-  `day_of(x interval) as x, (x) as x::date`,
-  `continuous(x double) as x::double, (x) as x`,
-  `text_of(x blob) as try(decode(x)), (x) as x`,
-  `json_of(x varchar) as if(json_valid(x), x, null), (x) as x`,
+  `day_of(x) as cast_to_type(x, day_type(x))`,
+  `continuous(x) as cast_to_type(x, continuous_type(x))`,
+  `utf8_of(x) as if(encode(decode(x, 'replace')) = x, decode(x, 'replace'), null)`,
+  `text_of(x) as if(typeof(x) = 'BLOB', utf8_of(try_cast(x as blob)), x::varchar)`,
+  `json_of(x) as if(typeof(x) in ('BLOB', 'VARCHAR'), if(json_valid(text_of(x)), text_of(x), null), to_json(x)::varchar)`,
   `no_number(x, path) as if(json_type(x, path) in ('BIGINT', 'UBIGINT', 'DOUBLE'),
     error('This ->> would make text of a number: cast its result, or name the field and use unnest for a list'),
     json_extract_string(x, path))`,
 ];
 
-/** Defines the functions in a database. */
-export function defineFunctions(database: Database): void {
+/** Defines the functions that some SQL calls, since each macro takes a millisecond. @param more Further macros. */
+export function defineFunctions(database: Database, sql: string, more: readonly string[]): void {
   database.define("read_number", 2, (text, mark) => toNumber(text, mark)?.toString());
   database.define("read_time", 2, (text, order) =>
     toTime(order === "number" ? Number(text) : text, order),
   );
   database.define("exact_json", 2, exactJson);
-  for (const macro of MACROS) database.run(`create macro ${macro}`);
+  for (const [name, types] of Object.entries(CHOICES))
+    database.declare(name, { ...KEPT, ...types });
+  // A macro calls only earlier ones.
+  const needed: string[] = [];
+  const text = folded(sql);
+  for (const macro of [...MACROS, ...more].reverse()) {
+    const name = macro.slice(0, macro.indexOf("("));
+    if ([text, ...needed].some((caller) => caller.includes(name))) needed.unshift(macro);
+  }
+  for (const macro of needed) database.run(`create macro ${macro}`);
 }
 
 const STRING_OR_NUMBER = /"(?:[^"\\]|\\.)*"|[\d.eE+-]{17,}/g;

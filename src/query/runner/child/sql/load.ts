@@ -39,6 +39,7 @@ export const FIELD_PREFIX = "field_";
 /** Loads one topic. */
 export class TableLoader {
   readonly needs: Needs;
+  readonly source: TableSource;
   readonly stage: Stage;
   readonly columns: Partial<Record<BuiltIn, Staged>> = {};
   /** The names of the fields that a schema declares as decimals. */
@@ -55,9 +56,11 @@ export class TableLoader {
     database: Database,
     number: number,
     needs: Needs,
+    source: TableSource,
     decoder: RecordDecoder | undefined,
   ) {
     this.needs = needs;
+    this.source = source;
     this.decoder = decoder;
     const interest = interestOf(needs);
     this.stage = new Stage(database, number, interest, needs.isAll);
@@ -73,7 +76,8 @@ export class TableLoader {
   }
 
   /** @param number The table's index in the node's list of tables. */
-  load(node: NodeChannel, number: number, { ranges, sinceMs = 0 }: TableSource): void {
+  load(node: NodeChannel, number: number): void {
+    const { ranges, sinceMs = 0 } = this.source;
     const ends = new Map(ranges.map(({ partition, to }) => [partition, to]));
     /** The partitions that have more records, with their next offsets. */
     const nexts = new Map(
@@ -100,7 +104,7 @@ export class TableLoader {
       // The rest of its range has no records.
       if (nexts.get(partition) === offset) nexts.delete(partition);
     }
-    this.stage.flush();
+    this.stage.end();
   }
 
   get #isFull(): boolean {
@@ -153,7 +157,7 @@ export class TableLoader {
       if (columns.value_type && type !== undefined)
         stage.putBytes(columns.value_type, encodeText(type));
       if (columns.value) stage.putBytes(columns.value, value);
-      stage.putFields(value, this.#needsRoot);
+      if (this.#needsFields) stage.putFields(value, this.#needsRoot);
     }
     stage.endRow();
   }

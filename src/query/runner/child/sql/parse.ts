@@ -134,7 +134,7 @@ function explained(
   const words = tokens.map(({ word, gap }) => word + (gap && " ")).join("");
   if (/\b(?:from|join) \w+[-.]\w/.test(words))
     return `${message}. Write a topic name with - or . in double quotes`;
-  return `${message}. A field whose name is a keyword, such as "end" or "order", needs double quotes`;
+  return `${message}. If a field has the name of a keyword, such as "end", write it in double quotes`;
 }
 
 function checkReads(node: Node): void {

@@ -6,7 +6,6 @@
 // 4. The rows go to the node as DuckDB computes them.
 
 import { type Json, writeJson } from "../../../../base/lib/json.ts";
-import { nearestOf } from "../../../../base/lib/nearest.ts";
 import { skippedNotes } from "../../../../base/lib/skipped-notes.ts";
 import { written } from "../../../../base/lib/sql-name.ts";
 import type { Coverage } from "../../messages.ts";
@@ -16,6 +15,7 @@ import { RecordDecoder, type SkippedRecords } from "../record-decoder.ts";
 import { Refused } from "../refused.ts";
 import { ReplyWriter } from "../reply-writer.ts";
 import { distinctNames, rowWriter } from "../row-writer.ts";
+import { absent, mayLack } from "./absent.ts";
 import { typeArrows } from "./arrows.ts";
 import { adapt, checkTraps, guardArrows } from "./dialect.ts";
 import { Database } from "./duckdb.ts";
@@ -44,7 +44,6 @@ export async function runSql(
 ): Promise<Coverage> {
   const startMs = performance.now();
   using database = new Database(engine);
-  defineFunctions(database);
   const statement = parse(database, request);
   const topics = needsOf(statement);
   const names = topics.map(({ name }) => name);
@@ -56,18 +55,15 @@ export async function runSql(
     const parameter = `tables.${needs.name}.decode`;
     const decoder =
       source.decode && (await RecordDecoder.open(node, source.decode, source.topic, parameter));
-    const table = new TableLoader(database, i, needs, decoder);
-    table.load(node, i, source);
+    const table = new TableLoader(database, i, needs, source, decoder);
+    table.load(node, i);
     tables.push(table);
   }
   const loadedMs = performance.now();
 
   const { views, result } = bind(database, statement, tables);
   const stats = Object.fromEntries(
-    tables.map((table, i) => [
-      table.needs.name,
-      statsOf(table, sources[i] as TableSource, views[i]),
-    ]),
+    tables.map((table, i) => [table.needs.name, statsOf(table, views[i])]),
   );
   const total = (member: "records" | "skipped"): number =>
     Object.values(stats).reduce((sum, table) => sum + (table[member] ?? 0), 0);
@@ -91,8 +87,7 @@ export async function runSql(
 }
 
 function statsOf(
-  { records, decoder }: TableLoader,
-  { ranges, sinceMs }: TableSource,
+  { records, decoder, source: { ranges, sinceMs } }: TableLoader,
   view: View | undefined,
 ): TableStats {
   const failures = decoder?.failures;
@@ -109,22 +104,23 @@ const LACKS_COLUMN =
   /^Binder Error: (?:Referenced (?:column|table) "(.+?)" (?:was )?not found|(?:Values list|Table) "(.+?)" does not have a column named "(.+?)"|Column "(.+?)" does not exist on)/;
 const NULLS_MAX = 200;
 
-/** Creates the views, and binds the statement. A table without rows gets each column that DuckDB misses. */
+/** Creates the views, and binds the statement. A table gets each column that DuckDB misses, if its records may lack that. */
 function bind(
   database: Database,
   statement: Node,
   tables: readonly TableLoader[],
 ): { views: readonly View[]; result: Result } {
   const views = tables.map((table) => viewOf(table, []));
-  const empty = tables.filter(({ stage }) => stage.rows === 0);
-  const keys = tables.flatMap(({ stage }) => [...stage.root.members.keys()]);
-  checkTraps(statement, new Set([...keys.map(folded), ...(empty.length > 0 ? ["user"] : [])]));
-  typeArrows(database, tables);
+  const keys = tables.flatMap(({ stage }) => [...stage.root.members.keys()].map(folded));
+  const isEmpty = tables.some(({ stage }) => stage.rows === 0);
+  checkTraps(statement, new Set(isEmpty ? [...keys, "user"] : keys));
+  const macros = typeArrows(tables);
   guardArrows(statement);
   adapt(statement);
   const sql = textOf(database, statement);
+  defineFunctions(database, sql, macros);
   for (const view of views) database.run(view.sql);
-  const nulls = new Map(empty.map((table) => [table, [] as string[]]));
+  const nulls = new Map(tables.map((table) => [table, [] as string[]]));
   for (let round = 0; ; round++)
     try {
       return { views, result: resultOf(database, sql) };
@@ -133,33 +129,25 @@ function bind(
       const [, bare, , qualified, shared] = LACKS_COLUMN.exec(error.message) ?? [];
       const name = bare ?? qualified ?? shared;
       if (name === undefined) throw explained(error, views);
-      const uses = (table: TableLoader): boolean =>
-        table.needs.uses.some(({ steps: [first = ""] }) => folded(first) === folded(name));
-      const [table, names] =
-        nulls.entries().find(([one, had]) => uses(one) && !had.includes(name)) ?? [];
-      if (table === undefined || names === undefined || round === NULLS_MAX)
-        throw missing(name, keys, tables, error);
+      const isNull = ([table, had]: [TableLoader, string[]]): boolean =>
+        !had.includes(name) &&
+        table.needs.uses.some(({ steps: [first = ""] }) => folded(first) === folded(name)) &&
+        (table.stage.rows === 0 || !keys.includes(folded(name))) &&
+        mayLack(table, table.stage.root, name);
+      const [table, names] = nulls.entries().find(isNull) ?? [];
+      if (table === undefined || names === undefined || round === NULLS_MAX) {
+        const isField = tables.length > 0 && !keys.includes(folded(name));
+        throw isField
+          ? absent(
+              name,
+              tables.map(({ stage }) => stage.root),
+              `$.${written(name)}`,
+            )
+          : error;
+      }
       names.push(name);
       database.run(viewOf(table, names).sql);
     }
-}
-
-const FRAMED = `Records from a schema registry's serializer need "decode":{"type":"registry"}, which is --decode on the command line`;
-
-function missing(
-  name: string,
-  keys: readonly string[],
-  tables: readonly TableLoader[],
-  error: Refused,
-): Refused {
-  if (tables.length === 0) return error;
-  if (keys.some((key) => folded(key) === folded(name))) return invalid(error.message);
-  const nearest = keys.find((key) => key.startsWith(`${name}.`)) ?? nearestOf(name, keys);
-  const advice =
-    keys.length === 0
-      ? `None is a JSON object. ${FRAMED}`
-      : `The nearest is ${written(nearest)}. value->>'${name}' is null where a record lacks it`;
-  return invalid(`No record that was read has the field ${name}. ${advice}`);
 }
 
 /** Adds to DuckDB's complaint about text which fields are text. */

@@ -1,5 +1,6 @@
 // What all values of a field have in common. Only this decides a column's type, so it notes whatever a type could lose.
 
+import { encodeText } from "../../../../base/lib/bytes.ts";
 import { exactNumber } from "../../../../base/lib/decimal.ts";
 import {
   type JsonScanner,
@@ -54,6 +55,7 @@ export interface Interest {
 /** A key of an object. */
 export interface Member {
   readonly key: string;
+  /** Its usual JSON, with the colon. */
   readonly bytes: Uint8Array;
   /** Undefined: the statement does not need its values. */
   readonly shape: Shape | undefined;
@@ -96,7 +98,8 @@ export class Shape {
 
   /** Passes the next value of a scanner, and leaves its `length` as it was. The scanner's `out` must be a `Buffer`. */
   take(json: JsonScanner): void {
-    const [first, start] = [json.peek(), json.length];
+    const first = json.peek();
+    const start = json.length;
     if (first === OPEN_OBJECT && this.#depth < DEPTH_MAX) this.#takeObject(json);
     else if (first === OPEN_LIST && this.#depth < DEPTH_MAX) this.#takeList(json);
     else {
@@ -123,16 +126,13 @@ export class Shape {
 
   /** Passes the key of a member. @param last The member before it in this object. */
   memberAt(json: JsonScanner, last: Member | undefined): Member | undefined {
-    const [start, before] = [json.length, last ?? this.#start];
+    const before = last ?? this.#start;
+    json.peek();
+    if (before.next !== undefined && json.passIf(before.next.bytes)) return before.next;
+    const start = json.length;
     json.name();
-    const [bytes, end, { next }] = [json.out as Buffer, json.length, before];
+    const key = (json.out as Buffer).toString("utf8", start, json.length);
     json.length = start;
-    if (next?.bytes.length === end - start) {
-      let at = start;
-      while (at < end && bytes[at] === next.bytes[at - start]) at += 1;
-      if (at === end) return next;
-    }
-    const key = bytes.toString("utf8", start, end);
     before.next = this.members.get(key) ?? this.#add(key);
     return before.next;
   }
@@ -148,7 +148,12 @@ export class Shape {
     this.#shown += Number(isShown);
     const isWhole = this.isWhole || interest.wholes.has(folded(key));
     const shape = isNamed || isShown ? new Shape(interest, isWhole, this.#depth + 1) : undefined;
-    return this.members.getOrInsert(key, { key, bytes: Buffer.from(key), shape, next: undefined });
+    return this.members.getOrInsert(key, {
+      key,
+      bytes: encodeText(`${JSON.stringify(key)}:`),
+      shape,
+      next: undefined,
+    });
   }
 
   #takeObject(json: JsonScanner): void {
@@ -193,7 +198,8 @@ export class Shape {
 
   #kindOfNumber(bytes: Buffer, start: number, end: number): number {
     const first = bytes[start] === MINUS ? start + 1 : start;
-    let [point, at] = [-1, first];
+    let point = -1;
+    let at = first;
     for (; at < end && (bytes[at] as number) <= NINE; at++) if (bytes[at] === DOT) point = at;
     const digits = (point < 0 ? at : point) - first;
     this.digits = Math.max(this.digits, digits);

@@ -3,12 +3,14 @@
 
 import { isUtf8 } from "node:buffer";
 import { JsonScanner, OPEN_LIST, OPEN_OBJECT } from "../../../../base/lib/json-scanner.ts";
-import { type Database, STAGE } from "./duckdb.ts";
+import { type Appender, type Database, STAGE } from "./duckdb.ts";
 import { type Interest, type Member, Shape } from "./shape.ts";
 import { ColumnBuffer, VECTOR_ROWS } from "./vectors.ts";
 
 /** Rows are appended once their strings have so many bytes. */
 const BATCH_BYTES = 1 << 20;
+/** The appender is flushed once it has so many bytes. */
+const HELD_BYTES = 2 << 20;
 
 /** Half of a surrogate pair, as a program writes it that has cut a string in two, or else any other escape. */
 export const HALF_PAIR = /\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\./gi;
@@ -41,6 +43,8 @@ export class Stage {
   readonly #name: string;
   readonly #columns: Staged[] = [];
   #createdColumns = 0;
+  #appender: Appender | undefined;
+  #heldBytes = 0;
   /** The strings of the rows that wait to be appended. */
   #bytes = Buffer.allocUnsafeSlow(2 * BATCH_BYTES);
   #length = 0;
@@ -95,7 +99,8 @@ export class Stage {
     else this.#length = json.length;
     for (let i = 0; i < count; i++) {
       const member = this.#members[i] as Member;
-      const [start, end] = [this.#places[2 * i] as number, this.#places[2 * i + 1] as number];
+      const start = this.#places[2 * i] as number;
+      const end = this.#places[2 * i + 1] as number;
       const column =
         this.fields.get(member) ?? this.fields.getOrInsert(member, this.addColumn("varchar"));
       if (column.lastRow === this.rows) continue;
@@ -109,30 +114,52 @@ export class Stage {
   endRow(): void {
     this.rows += 1;
     this.#row += 1;
-    if (this.#row === VECTOR_ROWS || this.#length >= BATCH_BYTES) this.flush();
+    if (this.#row === VECTOR_ROWS || this.#length >= BATCH_BYTES) this.#append();
   }
 
-  /** Appends the rows that wait. The table exists afterwards. */
-  flush(): void {
+  /** Completes the table. */
+  end(): void {
+    this.#append();
+    this.#close();
+  }
+
+  #append(): void {
     if (this.#columns.length === 0) this.addColumn("double");
+    const appender = this.#createdColumns < this.#columns.length ? this.#widen() : this.#appender;
+    const vectors = this.#columns.map(({ buffer }) => buffer.take(this.#row, this.#bytes));
+    if (this.#row > 0) appender?.append(this.#row, vectors);
+    this.#heldBytes += vectors.reduce((sum, { data }) => sum + data.length, this.#length);
+    [this.#row, this.#length] = [0, 0];
+    if (this.#heldBytes < HELD_BYTES) return;
+    appender?.flush();
+    this.#heldBytes = 0;
+  }
+
+  /** Creates the table, or the columns that it lacks. */
+  #widen(): Appender {
+    this.#close();
     const added = this.#columns
       .slice(this.#createdColumns)
       .map(({ name, buffer }) => `${name} ${buffer.type}`);
     if (this.#createdColumns === 0) this.#database.run(`create table ${this.table} (${added})`);
     else for (const column of added) this.#database.run(`alter table ${this.table} add ${column}`);
     this.#createdColumns = this.#columns.length;
-    if (this.#row > 0)
-      this.#database.append(
-        this.#name,
-        this.#row,
-        this.#columns.map(({ buffer }) => buffer.take(this.#row, this.#bytes)),
-      );
-    [this.#row, this.#length] = [0, 0];
+    this.#appender = this.#database.appender(
+      this.#name,
+      this.#columns.map(({ buffer }) => buffer.type),
+    );
+    return this.#appender;
+  }
+
+  #close(): void {
+    this.#appender?.flush();
+    this.#appender?.close();
   }
 
   /** Copies the values of the needed members. Returns their number; -1 if the record is not JSON, which shows only at its end. */
   #scan(json: JsonScanner, isObject: boolean): number {
-    let [count, member]: [number, Member | undefined] = [0, undefined];
+    let count = 0;
+    let member: Member | undefined;
     try {
       if (!isObject) json.value();
       for (

@@ -50,6 +50,7 @@ export interface Node {
   column_name_alias?: string[];
   using_columns?: string[];
   ref_type?: string;
+  setop_type?: string;
   function?: Node;
 }
 

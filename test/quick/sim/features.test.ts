@@ -65,6 +65,7 @@ const DRAWS: Record<string, number> = {
   timeArchives: cluster.sorting,
   deletionMarks: cluster.retention,
   lossyQueues: cluster.queues,
+  packedRecordsBound: cluster.bucket,
   // Only `ayder repair` writes it, for a stopped node. Every seed of its property test repairs.
   repairs: 1,
 };

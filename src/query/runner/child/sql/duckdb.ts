@@ -1,6 +1,7 @@
 // DuckDB's C API through `bun:ffi`: one database in memory with one connection. All calls block, as the query process does.
 
 import { dlopen, type FFIFunction, JSCallback, type Pointer, ptr } from "bun:ffi";
+import { fullGC } from "bun:jsc";
 import { encodeText } from "../../../../base/lib/bytes.ts";
 import { type Refusal, refuse } from "../../../../base/model/errors.ts";
 import { type SqlEngine, statementTooLarge } from "../../sql-request.ts";
@@ -17,6 +18,8 @@ const call = <const Returns, const Args extends readonly unknown[]>(
  * and x64 puts it on the stack, like the arguments after the sixth.
  */
 const RESULT_WORDS = 6;
+
+const CHUNKS_PER_COLLECTION = 8;
 
 const SYMBOLS = {
   duckdb_create_config: call("i32", "ptr"),
@@ -165,7 +168,12 @@ export class Database implements Disposable {
 
   /** Runs one statement whose columns are all `varchar`, and yields its rows as they are computed. */
   *rows(sql: string): Generator<Texts, undefined> {
-    for (const chunk of this.#chunks(sql)) yield* rowsOf(chunk);
+    let chunks = 0;
+    for (const chunk of this.#chunks(sql)) {
+      // Left alone, the garbage of a long result takes 50 MiB beside a sort that has all of its own memory.
+      if (++chunks % CHUNKS_PER_COLLECTION === 0) fullGC();
+      yield* rowsOf(chunk);
+    }
   }
 
   *#chunks(sql: string): Generator<Address, undefined> {

@@ -116,7 +116,7 @@ test.each([
   ["select day from orders where id = 1 union all select 'total'", [["2024-05-01"], ["total"]]],
   ["select coalesce(day, at) from orders where id = 1", [["2024-05-01 00:00:00"]]],
   [
-    `with recursive hours(h) as (select min(date_trunc('hour', at)) from orders
+    `with recursive hours(h) as (select date_trunc('hour', min(at)) from orders
        union all select h + interval 1 hour from hours where h < '2024-03-31T02:00Z')
      select count(*) from hours`,
     [[4]],
@@ -159,6 +159,14 @@ test.each([
       ["Ulm", 1],
     ],
   ],
+  [
+    "select date_trunc('day', max(at), 'Asia/Tokyo'), unixepoch(max(at)), to_time(max(at)) from orders",
+    [["2024-04-01", 1_711_972_800, "2024-04-01 12:00:00"]],
+  ],
+  [
+    "select date_part('hour', lag(at) over (order by id)) from orders order by id",
+    [[null], [23], [22]],
+  ],
   ["select anything from empty", []],
   [
     "select oid, p / q from odd",
@@ -191,7 +199,6 @@ test.each([
   `at in (select timestamptz '2024-03-31T01:30:00+02:00')`,
   `id = 1 and ${AT} in (select at from orders)`,
   `${AT} in (day, at)`,
-  `(id, ${AT}) in (select id, at from orders)`,
   `${AT} between at and day`,
   `at is not distinct from ${AT}`,
   `nullif(at, ${AT}) is null`,
@@ -222,6 +229,10 @@ test("a parameter beside a time is read as one, and the reply names the columns 
   });
 });
 
+test("a field that the selected records lack is null", async () => {
+  expect((await sql({ sql: "select tags from orders", records_max: 1 })).rows).toEqual([[null]]);
+});
+
 test("* has the built-in columns and then the fields, also those that a name would not get", async () => {
   const { columns, rows } = await sql("select * from orders");
   const column = (name) => rows.map((row) => row[columns.indexOf(name)]);
@@ -243,10 +254,9 @@ test("* has the built-in columns and then the fields, also those that a name wou
 
 test.each([
   ["select prise from orders", /The nearest is price/],
-  [
-    { sql: "select tags from orders", records_max: 1 },
-    /No record that was read has the field tags/,
-  ],
+  ["select value->>'prise' from orders", /prise/],
+  [`select id from orders where (at, id) = (${AT}, 1)`, /would be compared as text/],
+  [`select at from orders intersect select ${AT}`, /would be compared as text/],
   ["select user from orders", /has the field user/],
   ["select id, to from orders", /keyword.*double quotes/],
   ["select tags.name from orders", /not a struct/],

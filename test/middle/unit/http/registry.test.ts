@@ -153,6 +153,8 @@ test("records of a real Debezium give PostgreSQL's answers, and queries warn of 
     const { rows, message } = await sql(ayder);
     expect([column, message ?? rows[0]]).toEqual([column, answers[column]]);
   }
+  const wide = await sql('select max(after.wide)::text from "shop.public.kinds"');
+  expect(wide.rows).toEqual([["12345678901234567.891"]]);
 
   const days = [expect.stringContaining("day of shop.public.kinds is in days")];
   const pasted = {

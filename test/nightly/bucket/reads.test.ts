@@ -181,7 +181,7 @@ describe.skipIf(!hasMinio())("records in packs", () => {
       const query = await ask(follower, "/broker/query", { source, aggregate: { measures } });
       expect(query).toMatchObject({ aggregates: [{ total: SUM }] });
       await restart(follower);
-      const sql = `select count(*), sum(iif("offset" % 2 = 0, value->>'n', 0)) from t`;
+      const sql = `select count(*), sum(if("offset" % 2 = 0, value->>'n', 0)) from t`;
       expect(await ask(follower, "/broker/sql", { sql })).toMatchObject({ rows: [[COUNT, SUM]] });
     },
     TEST_MS,

@@ -95,8 +95,9 @@ test("consume prints JSON with exact integers, and keeps and names what it canno
 });
 
 test("sql decodes and names what it leaves out, and --curl shows the decoding", async () => {
-  const statement = "select key->>'id' as id, value->>'city' as city from orders limit 1";
-  const { out, err } = await run("sql", statement, "--decode");
+  const statement = "select (key->>'id')::int as id, value->>'city' as city from orders limit 1";
+  expect((await run("sql", statement, "--decode")).err).toContain("undecodable_record");
+  const { out, err } = await run("sql", statement, "--decode", "--skip-undecodable");
   expect(JSON.parse(out)).toEqual({ id: 7, city: "München" });
   expect(err).toContain("2 records of orders are left out. The first is at offset 2");
   expect((await run("sql", "select 1", "--decode", "--curl")).out).toContain('{"type":"registry"}');

@@ -1,11 +1,9 @@
-// Query processes that share little memory, and SQL tables of more than 1 GiB.
+// Query processes that share little memory.
 
 import { expect, spyOn, test } from "bun:test";
 import { createLogger } from "../../../src/base/lib/logger.ts";
-import { putRecord, RecordCursor, recordSize } from "../../../src/base/model/record.ts";
-import { DatabaseImage } from "../../../src/query/runner/child/database-image.ts";
-import { openDatabase } from "../../../src/query/runner/child/sql-statement.ts";
 import { type QueryHost, QueryProcesses } from "../../../src/query/runner/mod.ts";
+import { QueryProcess } from "../../../src/query/runner/query-process.ts";
 import { program, waitUntil } from "../../support/process/node.ts";
 import { temporarySqlSite } from "../../support/process/sql-site.ts";
 
@@ -29,8 +27,21 @@ function poolWith(mib: number) {
     sqlSite: temporarySqlSite(),
     nodeBytes: () => NODE_BYTES,
   });
-  /** Sorts so many megabytes, and holds them until `send` resolves. */
-  const sort = (
+  // Queries and joins take what they need. Without DuckDB's own limit a statement does too, and needs no records for it.
+  const { ask } = QueryProcess.prototype;
+  const unlimited = spyOn(QueryProcess.prototype, "ask").mockImplementation(function (
+    one,
+    ...rest
+  ) {
+    const engine = "engine" in one && { engine: { ...one.engine, memoryBytesMax: 4096 * MIB } };
+    return ask.call(this, { ...one, ...engine }, ...rest);
+  });
+  const stop = (): void => {
+    pool.stop();
+    unlimited.mockRestore();
+  };
+  /** Fills so many megabytes with one chunk of 2,000 rows, and holds them until `send` resolves. */
+  const fill = (
     megabytes: number,
     send: QueryHost["send"] = () => Promise.resolve(true),
     signal = new AbortController().signal,
@@ -38,10 +49,9 @@ function poolWith(mib: number) {
     pool.run({
       request: {
         kind: "sql",
-        sql: `with recursive r(n) as (select 1 union all select n + 1 from r where n < ${megabytes}) select hex(substr(b, 1, 20000)) from (select randomblob(1000000) as b from r order by b limit -1)`,
+        sql: `select right(text, 1000) from (select repeat((n % 10)::text, ${500 * megabytes}) as text from range(2000) r(n))`,
         params: [],
         form: "lines",
-        tableBytesMax: MIB,
       },
       host: {
         tables: () => Promise.reject(new Error("No tables")),
@@ -51,7 +61,7 @@ function poolWith(mib: number) {
       timeMsMax: 280_000,
       signal,
     });
-  return { pool, sort, [Symbol.dispose]: () => pool.stop() };
+  return { pool, fill, [Symbol.dispose]: stop };
 }
 
 test("a killed process counts until it has given its memory back", async () => {
@@ -71,44 +81,44 @@ test("a killed process counts until it has given its memory back", async () => {
     holds.resolve();
     return mayEnd.promise;
   };
-  const killed = shared.sort(120, hold, client.signal);
+  const killed = shared.fill(120, hold, client.signal);
   await holds.promise;
   client.abort();
   mayEnd.resolve(false);
   await killed;
 
-  const beside = await shared.sort(280);
+  const beside = await shared.fill(280);
   const lingeringBytes = shared.pool.lingeringBytes;
   letDie();
 
   expect(beside).toMatchObject({ error: { code: "overloaded" } });
   expect(lingeringBytes).toBeGreaterThan(120 * MIB);
   await waitUntil("it has ended", () => shared.pool.lingeringBytes === 0);
-  expect((await shared.sort(280)).ok).toBe(true);
+  expect((await shared.fill(280)).ok).toBe(true);
 });
 
 test("a query that does not fit beside an older one fails as overloaded, and fits afterwards", async () => {
   using shared = poolWith(450);
   const [holds, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
-  const older = shared.sort(120, () => {
+  const older = shared.fill(120, () => {
     holds.resolve();
     return mayEnd.promise;
   });
   await holds.promise;
 
-  expect(await shared.sort(280)).toMatchObject({ error: { code: "overloaded" } });
+  expect(await shared.fill(280)).toMatchObject({ error: { code: "overloaded" } });
 
-  expect(await shared.sort(1)).toMatchObject({ ok: true });
+  expect(await shared.fill(1)).toMatchObject({ ok: true });
   mayEnd.resolve(true);
   expect(await older).toMatchObject({ ok: true });
-  expect(await shared.sort(280)).toMatchObject({ ok: true });
+  expect(await shared.fill(280)).toMatchObject({ ok: true });
   expect(shared.pool.counts.interrupted).toMatchObject({ memory_shared: 1, memory_bytes: 0 });
 }, 300_000);
 
 test("a query that does not fit alone exceeds a limit", async () => {
   using shared = poolWith(300);
 
-  expect(await shared.sort(2000)).toMatchObject({ error: { code: "limit_exceeded" } });
+  expect(await shared.fill(2000)).toMatchObject({ error: { code: "limit_exceeded" } });
 }, 300_000);
 
 test("an idle process gives way before a request takes its memory", async () => {
@@ -119,25 +129,7 @@ test("an idle process gives way before a request takes its memory", async () => 
     pool.giveWay();
     return pool.counts.processes;
   };
-  expect(await shared.sort(1)).toMatchObject({ ok: true });
+  expect(await shared.fill(1)).toMatchObject({ ok: true });
 
   expect([beside(10), beside(90)]).toEqual([1, 0]);
 });
-
-test("tables of more than 1 GiB leave out SQLite's lock-byte page", () => {
-  const value = new Uint8Array(1_000_000).fill(97);
-  const bytes = new Uint8Array(recordSize(-1, -1, value.length));
-  putRecord(bytes, 0, undefined, undefined, value, 0, value.length);
-  const cursor = new RecordCursor().reset(bytes, 0, bytes.length);
-  cursor.next();
-  const image = new DatabaseImage(1_100_000_000);
-  image.beginTable();
-  for (let offset = 0; offset < 1080; offset++)
-    image.addRow(0, offset, 0, cursor, { bytes: value, start: 0, end: value.length }, undefined);
-  image.endTable("t");
-
-  using database = openDatabase(image.finish());
-
-  const read = database.prepare("select count(*), sum(length(value)) from t").all();
-  expect(read as unknown).toEqual([[1080n, 1_080_000_000n]]);
-}, 300_000);

@@ -252,9 +252,9 @@ describe(`any bytes, seed ${seed}`, () => {
   test("SQL", async () => {
     const { rows } = await ask(
       "/broker/sql",
-      'select hex(value), iif(key is null, null, hex(key)), headers, value is null, event_time_ms, header_list from t order by "offset"',
+      'select hex(value), hex(key), headers, value is null, event_time_ms, header_list from t order by "offset"',
     );
-    type Row = [string, string | null, string | object | null, number, number | null, unknown];
+    type Row = [string, string | null, string | object | null, boolean, number | null, unknown];
     const fromHex = (hex: string): string => b64(Buffer.from(hex, "hex"));
     expectAll(
       rows.map(([value, key, headers, isNull, time, list]: Row, i: number) => ({

@@ -9,7 +9,7 @@ import { hasPostgres, startPostgres } from "../../../support/postgres.ts";
 import { kafkaCluster } from "../../../support/process/kafka-cluster.ts";
 import { freePorts } from "../../../support/process/network.ts";
 import { waitUntil } from "../../../support/process/node.ts";
-import { FIXTURE, QUESTIONS, ROWS, TABLE, WARNED } from "../../../support/streams/debezium.ts";
+import { FIXTURE, QUESTIONS, ROWS, TABLE } from "../../../support/streams/debezium.ts";
 import { registered, wireOf } from "../../../support/streams/registry.ts";
 
 setDefaultTimeout(900_000);
@@ -66,7 +66,7 @@ async function startWorker() {
       body: JSON.stringify(body),
     });
     if (!reply.ok) throw new Error(await reply.text());
-    return (await reply.json()) as { rows: unknown[][]; stats: { warnings?: string[] } };
+    return (await reply.json()) as { rows: unknown[][] };
   };
   return Object.assign(stack.move(), { cluster, sql, until, connect, post });
 }
@@ -148,11 +148,11 @@ describe.if(hasJava() && hasPostgres())("Debezium", () => {
         `select value->>'op', count(*), count(distinct key) from ${TOPIC} group by 1 order by 1`,
       ),
     ).toEqual([
-      [null, 30, 30],
       ["c", 3800, 3800],
       ["d", 30, 30],
       ["r", 200, 200],
       ["u", 50, 50],
+      [null, 30, 30],
     ]);
     expect(await query(blockOf("sql debezium"))).toEqual([await scene.totals()]);
     expect(await query(`select max(length(value->>'$.after.name')) from ${TOPIC}`)).toEqual([
@@ -160,19 +160,17 @@ describe.if(hasJava() && hasPostgres())("Debezium", () => {
     ]);
   });
 
-  test("without decimal.handling.mode, prices are base64 and their sum is wrong", async () => {
+  test("without decimal.handling.mode, prices are base64 and their sum is refused", async () => {
     const { "decimal.handling.mode": _, ...settings } = propertiesOf("debezium");
     await using scene = await startScene(settings);
-    const [count, sum] = await scene.totals();
 
     // Row 100 costs 17.00, and 1700 is 0x06a4.
     const price = `select value->>'$.after.price' from ${TOPIC} where value->>'$.after.id' = 100`;
     expect(await scene.query(price)).toEqual([[Buffer.from([0x06, 0xa4]).toString("base64")]]);
-    const [found] = await scene.query(blockOf("sql debezium"));
-    expect(found).toEqual([count, expect.not.closeTo(sum ?? 0)]);
+    await expect(scene.query(blockOf("sql debezium"))).rejects.toThrow("Could not convert");
   });
 
-  test("sums, minimums and maximums of numerics, times, intervals and arrays equal PostgreSQL's, or the reply warns", async () => {
+  test("sums, minimums and maximums of numerics, times, intervals and arrays equal PostgreSQL's", async () => {
     await using worker = await startWorker();
     const { sql, until, connect, post } = worker;
     await post("/broker/topics", { name: "_schemas", partitions: 1 });
@@ -181,30 +179,22 @@ describe.if(hasJava() && hasPostgres())("Debezium", () => {
     await sql.unsafe(ROWS[0] ?? "");
     const { "decimal.handling.mode": _, ...settings } = propertiesOf("debezium");
     await connect("avro", { ...settings, ...registry.settings });
-    const json = {
-      "topic.prefix": "json",
-      "slot.name": "json",
-      "value.converter.schemas.enable": "true",
-    };
     const plain = (text: string) => post("/broker/sql", { sql: text });
-    const untilRows = (prefix: string, count: number) =>
+    const untilRows = (count: number) =>
       until(
         `${count} rows are copied`,
-        async () => (await plain(`select 1 from "${prefix}.public.kinds"`)).rows.length === count,
+        async () => (await plain('select 1 from "shop.public.kinds"')).rows.length === count,
       );
-    await untilRows("shop", 2);
-    await connect("json", { ...settings, ...json });
+    await untilRows(2);
     await sql.unsafe(ROWS[1] ?? "");
-    await untilRows("shop", 4);
-    await untilRows("json", 4);
+    await untilRows(4);
 
     const answers: Record<string, unknown> = {};
     for (const { column, postgres } of QUESTIONS)
       answers[column] = [...(await sql.unsafe(postgres).values())[0]];
     if (process.env["RECORD"] === "1") {
       const records = (await plain('select value from "shop.public.kinds"')).rows.flat();
-      const [connectJson] = (await plain('select value from "json.public.kinds"')).rows.flat();
-      const fixture = { schemas: registry.schemas, records, connectJson, answers };
+      const fixture = { schemas: registry.schemas, records, answers };
       await Bun.write(FIXTURE, `${JSON.stringify(fixture, null, 2)}\n`);
     }
     const decoded = (text: string) =>
@@ -212,11 +202,5 @@ describe.if(hasJava() && hasPostgres())("Debezium", () => {
     const found: Record<string, unknown> = {};
     for (const { column, ayder } of QUESTIONS) found[column] = (await decoded(ayder)).rows[0];
     expect(found).toEqual(answers);
-    for (const { ayder, warning } of WARNED)
-      expect((await decoded(ayder)).stats.warnings).toContainEqual(
-        expect.stringContaining(warning),
-      );
-    const sum = await plain(`select sum(value->>'$.payload.after.price') from "json.public.kinds"`);
-    expect(sum.stats.warnings).toContainEqual(expect.stringContaining("base64"));
   });
 });

@@ -5,6 +5,11 @@ declare module "pg" {
     constructor(url: string);
     connect(): Promise<void>;
     query(text: string, values?: unknown[]): Promise<{ rows: unknown[] }>;
+    query(config: {
+      text: string;
+      rowMode: "array";
+      types: { getTypeParser(oid: number): (text: string) => unknown };
+    }): Promise<{ rows: unknown[][] }>;
     on(event: "error", listener: (error: Error) => void): this;
     off(event: "error", listener: (error: Error) => void): this;
     end(): Promise<void>;

@@ -7,7 +7,7 @@ export { GROUP_FIELDS_MAX } from "./aggregate.ts";
 export type { Fields, Value } from "./compare.ts";
 export type { Inflate } from "./decode/avro-file.ts";
 export type { PayloadReader } from "./decode/confluent.ts";
-export type { Decoder } from "./decode/decoder.ts";
+export { DECLARED_MAX, type DeclaredField, type Decoder, declare } from "./decode/decoder.ts";
 export type { Decoders } from "./decode/make.ts";
 export type { RegistryDecoder } from "./decode/registry.ts";
 export type { RegistrySchemas } from "./decode/registry-schemas.ts";

@@ -17,7 +17,7 @@ import { defaultBudget, Tap, TapWriter } from "./avro-tap.ts";
 import { bytesReader, integerReader, variableDecimal } from "./avro-values.ts";
 import { writeAvro } from "./avro-write.ts";
 import { isVariableDecimal } from "./conventions.ts";
-import { type Caveats, DecodeError } from "./decoder.ts";
+import { type DeclaredField, type DeclaredFields, DecodeError, declare } from "./decoder.ts";
 import { floatValue, shortFloat } from "./floats.ts";
 
 /** A compiled function that decodes one Avro value. */
@@ -27,7 +27,7 @@ export type AvroRead = (tap: Tap) => Value;
 export interface CompiledAvro {
   readonly read: AvroRead;
   readonly bytes: number;
-  readonly caveats: Caveats;
+  readonly declared: DeclaredFields;
 }
 
 /**
@@ -38,7 +38,7 @@ export interface CompiledAvro {
 export function compileAvro(writer: AvroType, reader: AvroType, namesRecords = true): CompiledAvro {
   const compiler = new Compiler(namesRecords);
   const read = compiler.read(writer, reader, "$");
-  return { read, bytes: compiler.steps * STEP_BYTES, caveats: compiler.caveats };
+  return { read, bytes: compiler.steps * STEP_BYTES, declared: compiler.declared };
 }
 
 /** Maximum number of steps to resolve one Avro schema: nested unions multiply the steps. */
@@ -51,7 +51,7 @@ class Compiler {
   readonly #records = new Map<AvroRecord, Map<AvroRecord, { read: AvroRead }>>();
   readonly #branches = new Map<AvroUnion, ReadonlyMap<string, AvroType>>();
   /** What a reader should know about fields, by their names. */
-  readonly caveats = new Map<string, string>();
+  readonly declared = new Map<string, DeclaredField>();
 
   readonly #namesRecords: boolean;
 
@@ -227,8 +227,7 @@ class Compiler {
         return { name: undefined, read: this.read(field.type, field.type, there) };
       }
       taken.add(target);
-      const caveat = caveatOf(target.type);
-      if (caveat !== undefined) this.caveats.set(target.name, caveat);
+      declare(this.declared, target.name, declaredBy(target.type));
       return { name: target.name, read: this.read(field.type, target.type, there) };
     });
     const defaults = reader.fields
@@ -283,11 +282,17 @@ class Compiler {
 const isObject = (type: AvroType): type is AvroRecord =>
   type.kind === "record" && !isVariableDecimal(type);
 
-/** The caveat of a field's type, also if that is optional or a list. */
-function caveatOf(type: AvroType): string | undefined {
-  if (type.kind === "array") return caveatOf(type.items);
-  if (type.kind === "union") return type.branches.map(caveatOf).find(Boolean);
-  return "logical" in type && type.logical?.kind === "caveat" ? type.logical.caveat : undefined;
+/** What a field's type declares, also if it is optional or a list. */
+function declaredBy(type: AvroType): DeclaredField {
+  if (type.kind === "array") return declaredBy(type.items);
+  if (type.kind === "union") {
+    const all = type.branches.filter(({ kind }) => kind !== "null").map(declaredBy);
+    return all.length === 1 ? (all[0] ?? {}) : { caveat: all.find(({ caveat }) => caveat)?.caveat };
+  }
+  if (type.kind === "float" || type.kind === "double") return { number: "double" };
+  return "logical" in type && type.logical?.kind === "caveat"
+    ? { caveat: type.logical.caveat }
+    : {};
 }
 
 function inOrder(fields: Fields, names: readonly string[]): Fields {

@@ -13,7 +13,7 @@ import { type AvroType, labelOf, parseAvroSchema, SchemaError } from "./avro-sch
 import { recordBudget, Tap, TapWriter } from "./avro-tap.ts";
 import { writeAvro } from "./avro-write.ts";
 import { type PayloadReader, payloadOf, type Referred, schemaOf, unframe } from "./confluent.ts";
-import { type Caveats, DecodeError, type Decoder } from "./decoder.ts";
+import { type DeclaredFields, DecodeError, type Decoder } from "./decoder.ts";
 
 /** The supported wire encodings of Avro records. */
 export type AvroEncoding = "binary" | "json" | "single_object" | "ocf" | "confluent";
@@ -76,13 +76,13 @@ export function registeredAvro(text: string, referred: readonly Referred[]): Pay
     for (const [name, type] of named) if (!known.has(name)) known.set(name, type);
   }
   const type = parseAvroSchema(text, find, { named: new Map() });
-  const { read, bytes, caveats } = compileAvro(type, type);
+  const { read, bytes, declared } = compileAvro(type, type);
   // For the schema `bytes`, serializers leave out the length.
   const tapOf = (framed: Uint8Array): Tap =>
     type.kind === "bytes" ? withLength(payloadOf(framed)) : unframe(framed).tap;
   return {
     bytes,
-    ...(caveats.size > 0 && { caveats }),
+    declared,
     read: (framed) => readWhole(tapOf(framed), read),
     typeOf: (framed) =>
       labelOf((type.kind === "union" && type.branches[tapOf(framed).int()]) || type),
@@ -112,13 +112,13 @@ type ReadRecord = (bytes: Uint8Array) => Iterable<Value>;
  * Creates an Avro decoder from a read function. The decoder converts exceptions to an error text, and passes on a record's
  * objects only after all of them were read.
  */
-function decoderOf(read: ReadRecord, schemas: Pick<Decoder, "bytes" | "caveats">): Decoder {
+function decoderOf(read: ReadRecord, schemas: Pick<Decoder, "bytes" | "declared">): Decoder {
   return {
     get bytes() {
       return schemas.bytes;
     },
-    get caveats() {
-      return schemas.caveats;
+    get declared() {
+      return schemas.declared;
     },
     decode(bytes, take) {
       const objects: Fields[] = [];
@@ -158,7 +158,7 @@ function jsonDecoder(writer: AvroType, reader: AvroType, applyDefaults: boolean)
     writeAvro(binary, writer, parseJson(utf8.decode(bytes)), form);
     return [readWhole(new Tap(binary.view()), read)];
   };
-  return decoderOf(readRecord, { bytes: named.bytes + unnamed.bytes, caveats: named.caveats });
+  return decoderOf(readRecord, { bytes: named.bytes + unnamed.bytes, declared: named.declared });
 }
 
 function singleObject(mark: Uint8Array, read: AvroRead): ReadRecord {
@@ -181,7 +181,7 @@ class Writers {
   readonly #reads = new Map<string, CompiledAvro>();
   readonly #references: AvroReferences;
   #bytes = 0;
-  caveats: Caveats | undefined;
+  declared: DeclaredFields | undefined;
 
   constructor(reader: AvroType | undefined, references: AvroReferences) {
     this.#reader = reader;
@@ -193,8 +193,8 @@ class Writers {
   }
 
   readOf(schemaText: string): AvroRead {
-    const { read, caveats } = this.#reads.get(schemaText) ?? this.#compile(schemaText);
-    this.caveats = caveats;
+    const { read, declared } = this.#reads.get(schemaText) ?? this.#compile(schemaText);
+    this.declared = declared;
     return read;
   }
 

@@ -4,14 +4,13 @@
 import { FRAME_BYTES } from "../../../base/lib/framing.ts";
 import type { Value } from "../compare.ts";
 import { Tap } from "./avro-tap.ts";
-import { DecodeError } from "./decoder.ts";
+import { type DeclaredFields, DecodeError } from "./decoder.ts";
 
 /** Reads the records of one of a registry's schemas. */
 export interface PayloadReader {
   /** Its approximate memory. */
   readonly bytes: number;
-  /** What a reader should know about fields, by their names. */
-  readonly caveats?: ReadonlyMap<string, string>;
+  readonly declared?: DeclaredFields | undefined;
   /** @throws when the record does not fit the schema. */
   read(framed: Uint8Array): Value;
   /** The name of the type of a record that it has read: one schema can have several. */

@@ -1,6 +1,12 @@
 // Decodes Protobuf records, binary or as JSON. Unknown fields are ignored.
 
-import { type DescMessage, type FileRegistry, fromJson, type JsonValue } from "@bufbuild/protobuf";
+import {
+  type DescMessage,
+  type FileRegistry,
+  fromJson,
+  type JsonValue,
+  ScalarType,
+} from "@bufbuild/protobuf";
 import { type Json, parseJson } from "../../../base/lib/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -8,7 +14,14 @@ import type { Fields } from "../compare.ts";
 import { setField } from "../path.ts";
 import { SchemaError } from "./avro-schema.ts";
 import { framedId, type PayloadReader, type Referred, schemaOf, unframe } from "./confluent.ts";
-import { DecodeError, type Decoder } from "./decoder.ts";
+import {
+  DECLARED_MAX,
+  type DeclaredField,
+  type DeclaredFields,
+  DecodeError,
+  type Decoder,
+  declare,
+} from "./decoder.ts";
 import { loadWithImports } from "./proto-imports.ts";
 import { nestedAt, storedNestedAt, TypeFinder, withNested } from "./proto-indexes.ts";
 import { parseProto } from "./proto-parse.ts";
@@ -46,7 +59,11 @@ export const makeProtoDecoder = (spec: ProtoSpec): Result<Decoder, Refusal> =>
       spec.encoding === "binary"
         ? (bytes: Uint8Array) => readMessage(type, bytes)
         : (bytes: Uint8Array) => fromJson(type, jsonOf(bytes, renames), json);
-    return { bytes: schema.bytes, read: (bytes) => viewer.fields(type, read(bytes)) };
+    return {
+      bytes: schema.bytes,
+      declared: declaredIn(type),
+      read: (bytes) => viewer.fields(type, read(bytes)),
+    };
   });
 
 /**
@@ -64,9 +81,17 @@ export const makeFramedProtoDecoder = (
         return [number, framedReader(new MessageViewer(registry), types, bytes)];
       }),
     );
+    let last: PayloadReader | undefined;
     return {
+      get declared() {
+        return last?.declared;
+      },
       bytes: schemas.values().reduce((sum, { bytes }) => sum + bytes, 0),
-      read: (bytes) => schemaOf(schemas, framedId(bytes)).read(bytes),
+      read: (bytes) => {
+        const reader = schemaOf(schemas, framedId(bytes));
+        last = reader;
+        return reader.read(bytes);
+      },
     };
   });
 
@@ -78,12 +103,35 @@ export function registeredProto(text: string, referred: readonly Referred[]): Pa
   return framedReader(viewer, new TypeFinder(file.messages, storedNestedAt), chars * CHAR_BYTES);
 }
 
+const declaredByType = new WeakMap<DescMessage, DeclaredFields>();
+
+/** The fields of a message, and of those that it leads to. */
+const declaredIn = (root: DescMessage): DeclaredFields =>
+  declaredByType.getOrInsertComputed(root, () => {
+    const declared = new Map<string, DeclaredField>();
+    const reached = new Map([[`.${root.typeName}`, { holder: "", type: root }]]);
+    for (const { holder, type } of reached.values())
+      for (const { name, scalar, message } of declared.size < DECLARED_MAX ? type.fields : []) {
+        const isDouble = scalar === ScalarType.DOUBLE || scalar === ScalarType.FLOAT;
+        declare(declared, name, isDouble ? { number: "double" } : {});
+        declare(declared, `${holder}.${name}`, {});
+        if (message !== undefined)
+          reached.set(`${name}.${message.typeName}`, { holder: name, type: message });
+      }
+    return declared;
+  });
+
 function framedReader(viewer: MessageViewer, types: TypeFinder, bytes: number) {
+  let last: DescMessage | undefined;
   return {
     bytes,
+    get declared(): DeclaredFields | undefined {
+      return last && declaredIn(last);
+    },
     read: (framed: Uint8Array): Fields => {
       const { tap } = unframe(framed);
       const type = types.find(tap);
+      last = type;
       return viewer.fields(type, readMessage(type, framed.subarray(tap.at)));
     },
     typeOf: (framed: Uint8Array): string => types.find(unframe(framed).tap).typeName,
@@ -109,16 +157,21 @@ function load(text: string): ProtoSchema {
 
 /** Creates a Protobuf decoder from a function that prepares its schemas. Schema errors become refusals; decoding errors become texts. */
 function decoderOf(
-  prepare: () => { readonly bytes: number; readonly read: (bytes: Uint8Array) => Fields },
+  prepare: () => Pick<Decoder, "bytes" | "declared"> & {
+    readonly read: (bytes: Uint8Array) => Fields;
+  },
 ): Result<Decoder, Refusal> {
   try {
-    const { bytes: size, read } = prepare();
+    const schema = prepare();
     return succeed({
-      bytes: size,
+      bytes: schema.bytes,
+      get declared() {
+        return schema.declared;
+      },
       decode(bytes, take) {
         let fields: Fields;
         try {
-          fields = read(bytes);
+          fields = schema.read(bytes);
         } catch (error) {
           return error instanceof Error ? error.message : String(error);
         }

@@ -4,7 +4,10 @@ import { refuse } from "../../../base/model/errors.ts";
 import { originTopicAt } from "../../../base/model/origin-topic.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import {
+  DECLARED_MAX,
+  type DeclaredField,
   type Decoder,
+  declare,
   type Fields,
   isFields,
   loadDecoders,
@@ -23,8 +26,6 @@ export const REASON_CHARS_MAX = 200;
 /** Names of subjects and types are repeated with each record. */
 export const NAME_CHARS_MAX = 400;
 
-/** Maximum number of fields of one topic whose caveats are kept. */
-const CAVEATS_MAX = 10_000;
 /** Maximum number of warnings about the fields of one topic. */
 const WARNINGS_MAX = 16;
 
@@ -60,9 +61,9 @@ export class RecordDecoder {
   readonly #fails: FailureRule;
   /** Statistics of the records that the query could not decode. */
   failures: SkippedRecords = { skipped: 0 };
-  /** What a reader should know about the fields of the decoded values, by their names. */
-  readonly #caveats = new Map<string, string>();
-  #lastCaveats: Decoder["caveats"];
+  /** The fields of the schemas that the records had, by their names. */
+  readonly declared = new Map<string, DeclaredField>();
+  readonly #schemas = new WeakSet<object>();
   /** The last value, and its schema if the registry has decoded it. */
   #value: Uint8Array | undefined;
   #schema: PayloadReader | undefined;
@@ -112,14 +113,14 @@ export class RecordDecoder {
     else if (isFields(framed.value)) take(framed.value);
     else if (takeOther === undefined) cause = "Not a record";
     else takeOther(framed.value);
-    this.#noteAll((this.#schema ?? this.#decoder).caveats);
+    this.#noteAll((this.#schema ?? this.#decoder).declared);
     if (cause === undefined) return;
     const reason = cause.slice(0, REASON_CHARS_MAX);
     if (this.#fails === "all" || (this.#fails === "framed" && typeof framed === "string"))
       throw new Refused(
         refuse(
           "undecodable_record",
-          `Record ${offset} of partition ${partition} of ${this.#topic} cannot be decoded: ${reason}. "on_error":"skip" in decode leaves such records out`,
+          `Record ${offset} of partition ${partition} of ${this.#topic} cannot be decoded: ${reason}. "on_error":"skip" in decode leaves such records out, as does --skip-undecodable of ayder sql`,
           { offset, partition },
         ),
       );
@@ -127,25 +128,23 @@ export class RecordDecoder {
     this.failures = { ...this.failures, skipped: skipped + 1, first_skipped: first };
   }
 
-  #noteAll(caveats: Decoder["caveats"]): void {
-    if (caveats === this.#lastCaveats) return;
-    this.#lastCaveats = caveats;
-    for (const [field, caveat] of caveats ?? []) this.note(field, caveat);
-  }
-
-  /** Keeps what a reader should know about a field. */
-  note(field: string, caveat: string): void {
-    if (this.#caveats.size < CAVEATS_MAX) this.#caveats.set(field, caveat);
+  #noteAll(fields: Decoder["declared"]): void {
+    if (fields === undefined || this.#schemas.has(fields)) return;
+    this.#schemas.add(fields);
+    for (const [name, field] of fields)
+      if (this.declared.size < DECLARED_MAX) declare(this.declared, name, field);
   }
 
   /** The warnings about the decoded fields that the text of a request names. */
-  warningsFor(request: string, table = this.#topic): readonly string[] {
-    if (this.#caveats.size === 0) return [];
+  warningsFor(request: string): readonly string[] {
     const words = new Set(request.match(/\w+/g));
-    return [...this.#caveats]
-      .filter(([field]) => (/^\w+$/.test(field) ? words.has(field) : request.includes(field)))
+    return [...this.declared]
+      .filter(
+        ([field, { caveat }]) =>
+          caveat && (/^\w+$/.test(field) ? words.has(field) : request.includes(field)),
+      )
       .slice(0, WARNINGS_MAX)
-      .map(([field, caveat]) => `Field ${field} of ${table} ${caveat}`);
+      .map(([field, { caveat }]) => `Field ${field} of ${this.#topic} ${caveat}`);
   }
 
   /** The type of the value that `decode` is passing on. Few statements ask, so it is found only then. */

@@ -17,10 +17,12 @@ function likeKey(name: string, shape: Shape): string | undefined {
   return dotted ?? nearField(name, keys);
 }
 
-/** Whether a key that an object of a table lacks is null: the table has no rows, or has only a part of its topic and no like key. */
-export const mayLack = ({ stage, source }: TableLoader, shape: Shape, name: string): boolean =>
-  stage.rows === 0 ||
-  (source.isPart && stage.root.members.size > 0 && likeKey(name, shape) === undefined);
+/** Whether a key that an object lacks is null: the table has no rows, its schema has the key, or it is a part without a like key. */
+export function mayLack(table: TableLoader, shape: Shape, name: string): boolean {
+  const { stage, source } = table;
+  if (stage.rows === 0 || table.declared(`${shape.key}.${name}`) !== undefined) return true;
+  return source.isPart && stage.root.members.size > 0 && likeKey(name, shape) === undefined;
+}
 
 /** The refusal of a key that some objects lack. @param path The JSON path of the key. */
 export function absent(name: string, shapes: readonly Shape[], path: string): Refused {

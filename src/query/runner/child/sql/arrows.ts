@@ -3,35 +3,31 @@
 
 import { written } from "../../../../base/lib/sql-name.ts";
 import { absent, mayLack } from "./absent.ts";
+import { widenConstants } from "./dialect.ts";
 import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
+import type { Macros } from "./functions.ts";
 import type { TableLoader } from "./load.ts";
 import type { Arrow, Path } from "./needs.ts";
 import { KIND, type Shape } from "./shape.ts";
-import { callOf, replace, stringOf } from "./tree.ts";
-import { exact } from "./view.ts";
+import { replace } from "./tree.ts";
+import { exact, hasLongFraction, pathOf, spelled } from "./view.ts";
 
-/** Replaces each arrow of a statement by the call of a macro that reads its path, and returns the macros. Throws `Refused`. */
-export function typeArrows(tables: readonly TableLoader[]): readonly string[] {
-  // Equal arrows must stay equal, as in `select` and `group by`.
-  const macros = new Map<string, string>();
+/** Replaces each arrow of a statement by the call of a macro that reads its path. Throws `Refused`. */
+export function typeArrows(tables: readonly TableLoader[], macros: Macros): void {
   for (const arrow of new Set(tables.flatMap(({ needs }) => needs.arrows))) {
-    const body = readerOf(
-      arrow,
-      tables.filter(({ needs }) => needs.arrows.includes(arrow)),
-    );
-    replace(arrow.node, callOf(macros.getOrInsert(body, `arrow_${macros.size}`), arrow.value));
+    const own = tables.filter(({ needs }) => needs.arrows.includes(arrow));
+    replace(arrow.node, macros.callOf(readerOf(arrow, own), arrow.value));
   }
-  return Array.from(macros, ([body, name]) => `${name}(v) as ${body}`);
 }
 
-function readerOf({ path, isCast }: Arrow, tables: readonly TableLoader[]): string {
+function readerOf({ path, isCast, compared }: Arrow, tables: readonly TableLoader[]): string {
   const shapes = tables.flatMap(({ stage }) => shapeAt(stage.root, path) ?? []);
   if (shapes.length === 0) checkAbsent(path, tables);
   const all = shapes.reduce(merged, NONE);
   const isText = all.kinds !== 0 && (all.kinds & ~(STRINGS | NESTED)) === 0;
-  const isDecimal = tables.some(({ decimals }) => decimals.has(`${path.at(-1)}`));
+  const declared = tables.map((table) => table.declared(`${path.at(-1)}`)?.number).find(Boolean);
   // A path without keys also leads to the objects, which only their fields have noted.
-  const type = isText || path.length === 0 ? "VARCHAR" : scalarTypeOf(all, isDecimal);
+  const type = isText || path.length === 0 ? "VARCHAR" : scalarTypeOf(all, declared);
   if (type === undefined && !isCast)
     throw mixed(
       `value->>'${spelled(path, written)}'`,
@@ -40,8 +36,9 @@ function readerOf({ path, isCast }: Arrow, tables: readonly TableLoader[]): stri
   const isOdd = tables.some(
     ({ stage, columns }) => stage.hasHalfPairs || (columns.value && stage.hasOtherValues),
   );
-  const json = exact("text_of(v)", isOdd, all.isLong && all.scale > 0);
-  const text = `json_extract_string(${json}, ${stringOf(spelled(path, (key) => `"${key.replaceAll(/["\\]/g, "\\$&")}"`))})`;
+  const json = exact("text_of(v)", isOdd, shapes.some(hasLongFraction));
+  const text = `json_extract_string(${json}, ${pathOf(path)})`;
+  widenConstants(compared, type ?? "");
   if (type === undefined || type === "VARCHAR") return text;
   if (type === "NULL") return "null";
   return `${(all.kinds & KIND.empty) === 0 ? text : `nullif(${text}, '')`}::${type}`;
@@ -68,22 +65,28 @@ function checkAbsent(path: Path, tables: readonly TableLoader[]): void {
     );
 }
 
-const spelled = (path: Path, spell: (key: string) => string): string =>
-  `$${path.map((step) => (typeof step === "string" ? `.${spell(step)}` : `[${step < 0 ? "#" : ""}${step}]`)).join("")}`;
-
 const shapeAt = (root: Shape, path: Path): Shape | undefined =>
   path.reduce<Shape | undefined>((shape, step) => {
     if (typeof step === "string") return shape?.members.get(step)?.shape;
     return step < 0 ? shape?.item : shape?.itemsAt.get(step);
   }, root);
 
-const NONE: Scalars = { kinds: 0, digits: 0, scale: 0, isLong: false, isHuge: false, isFar: false };
+const NONE: Scalars = {
+  kinds: 0,
+  digits: 0,
+  scale: 0,
+  isLong: false,
+  isRounded: false,
+  isHuge: false,
+  isFar: false,
+};
 
 const merged = (one: Scalars, other: Scalars): Scalars => ({
   kinds: one.kinds | other.kinds,
   digits: Math.max(one.digits, other.digits),
   scale: Math.max(one.scale, other.scale),
   isLong: one.isLong || other.isLong,
+  isRounded: one.isRounded || other.isRounded,
   isHuge: one.isHuge || other.isHuge,
   isFar: one.isFar || other.isFar,
 });

@@ -1,10 +1,14 @@
 // Gives a field the type that keeps all of its values, or refuses the statement that needs a type where there is none.
 
 import { quoted, written } from "../../../../base/lib/sql-name.ts";
-import { toNumber, toTime } from "../../../operators/mod.ts";
+import { type DeclaredField, toNumber, toTime } from "../../../operators/mod.ts";
+import { absent, mayLack } from "./absent.ts";
+import { widenConstants } from "./dialect.ts";
+import type { TableLoader } from "./load.ts";
 import type { Use } from "./needs.ts";
+import type { Role } from "./roles.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
-import { folded, invalid } from "./tree.ts";
+import { folded, invalid, type Node } from "./tree.ts";
 
 /** A type as `from_json` takes it: a name, a list of one item, or the fields of a struct. */
 export type Structure = string | readonly [Structure] | { readonly [key: string]: Structure };
@@ -12,8 +16,14 @@ export type Structure = string | readonly [Structure] | { readonly [key: string]
 /** The kind of a column, as replies name it. */
 export type FieldType = "number" | "boolean" | "time" | "date" | "text" | "json";
 
+/** The type of numbers that a schema gives a field. */
+type Declared = DeclaredField["number"];
+
 /** What decides the type of single values. */
-export type Scalars = Pick<Shape, "kinds" | "digits" | "scale" | "isLong" | "isHuge" | "isFar">;
+export type Scalars = Pick<
+  Shape,
+  "kinds" | "digits" | "scale" | "isLong" | "isRounded" | "isHuge" | "isFar"
+>;
 
 const NUMBERS = KIND.integer | KIND.fraction | KIND.exponent;
 const TIMES = KIND.date | KIND.time | KIND.nanos;
@@ -28,15 +38,15 @@ const DECIMAL_DIGITS = 28;
 /** Amounts have no more decimals than this, and add up exactly. Longer fractions were computed as doubles. */
 const AMOUNT_SCALE_MAX = 6;
 
-/** The type of single values; undefined if they have none in common. @param isDecimal Whether a schema says that they are decimals. */
-export function scalarTypeOf(shape: Scalars, isDecimal: boolean): string | undefined {
+/** The type of single values; undefined if they have none in common. @param declared What a schema says about them. */
+export function scalarTypeOf(shape: Scalars, declared: Declared): string | undefined {
   // An empty string is null, except in text.
   const kinds = shape.kinds & ~KIND.empty;
   const areAll = (some: number): boolean => (kinds & ~some) === 0;
   if (shape.kinds === 0) return "NULL";
   if (kinds === KIND.boolean) return "BOOLEAN";
   if ((kinds & NUMBERS) !== 0 && areAll(NUMBERS | KIND.infinite))
-    return numberTypeOf(shape, isDecimal);
+    return numberTypeOf(shape, declared);
   if (kinds === KIND.date) return "DATE";
   if (kinds !== 0 && areAll(KIND.date | KIND.time)) return "TIMESTAMPTZ";
   if (kinds !== 0 && areAll(TIMES) && !shape.isFar) return "TIMESTAMPTZ_NS";
@@ -44,15 +54,16 @@ export function scalarTypeOf(shape: Scalars, isDecimal: boolean): string | undef
 }
 
 function numberTypeOf(
-  { kinds, digits, scale, isLong, isHuge }: Scalars,
-  isDecimal: boolean,
+  { kinds, digits, scale, isLong, isRounded, isHuge }: Scalars,
+  declared: Declared,
 ): string | undefined {
+  if (declared === "double" && !isLong) return "DOUBLE";
   const isExact =
     (kinds & (KIND.exponent | KIND.infinite)) === 0 && digits + scale <= DECIMAL_DIGITS_MAX;
   if (isExact && scale === 0) return isHuge ? "HUGEINT" : "BIGINT";
-  if (isExact && (isLong || isDecimal || scale <= AMOUNT_SCALE_MAX))
+  if (isExact && (isLong || declared === "decimal" || scale <= AMOUNT_SCALE_MAX))
     return `DECIMAL(${Math.max(digits + scale, DECIMAL_DIGITS)}, ${scale})`;
-  return isLong ? undefined : "DOUBLE";
+  return isRounded ? undefined : "DOUBLE";
 }
 
 /** The kind of a field and of each field inside of it, by their paths. */
@@ -80,12 +91,17 @@ export const mixed = (spelled: string, examples: readonly string[]): Error =>
 
 /** Finds the types of the fields of one topic, by the way in which a statement uses them. */
 export class FieldTypes {
+  /** The names of fields inside of a value that stays JSON, each with the keys from there on and its type. */
+  readonly inJson = new Map<
+    Node,
+    { readonly keys: readonly string[]; readonly shape: Shape; readonly type: Structure }
+  >();
   readonly #uses: readonly Use[];
-  readonly #decimals: ReadonlySet<string>;
+  readonly #table: TableLoader;
 
-  constructor(uses: readonly Use[], decimals: ReadonlySet<string>) {
+  constructor(uses: readonly Use[], table: TableLoader) {
     this.#uses = uses;
-    this.#decimals = decimals;
+    this.#table = table;
   }
 
   /** The members that a statement can name. Of keys that differ only in case, that is the one that it spells. */
@@ -112,40 +128,69 @@ export class FieldTypes {
     const ends = this.#uses.filter(
       ({ steps }) => steps.length > 1 !== isTop && folded(steps.at(-1) ?? "") === name,
     );
-    const isPassed = this.#uses.some(({ steps }) => steps.slice(0, -1).map(folded).includes(name));
     const spelled = path.map(written).join(".");
     const kinds = shape.kinds & ~KIND.empty;
+    const hasRole = (...roles: readonly Role[]): boolean =>
+      ends.some(({ role }) => roles.includes(role));
+    // A struct would give JSON functions the keys of other records, and respelled values.
+    const isJson = (kinds & NESTED) !== 0 && hasRole("json");
     // What is no object has no fields, which matters only to who sees the whole value.
     const isObject = shape.isWhole ? kinds === KIND.object : (kinds & KIND.object) !== 0;
-    if (isObject) {
-      const struct = this.#structOf(shape, path);
-      if (struct !== undefined) return struct;
-    }
-    if (kinds === KIND.list && shape.item !== undefined)
+    const struct = isObject && !isJson ? this.#structOf(shape, path) : undefined;
+    if (struct !== undefined) return struct;
+    if (kinds === KIND.list && shape.item !== undefined && !isJson)
       return [this.typeOf(shape.item, path, true)];
-    const type = scalarTypeOf(shape, this.#decimals.has(path.at(-1) ?? ""));
-    if (type === "VARCHAR" && ends.some(({ role }) => role === "order")) checkOrder(shape, spelled);
-    if (type !== undefined) return type;
-    if (isPassed)
-      throw invalid(
-        `${spelled} is not always an object with at most 200 different keys, so it has no typed fields beside * or its own name: name only its fields, or write value->>'$.${spelled}.KEY'`,
-      );
-    const isTyped = ends.some(({ role }) => role === "order" || role === "other");
-    if (isTyped && !isItem && (kinds & ~NESTED) !== 0) throw mixed(spelled, shape.examples);
-    return !isItem && (kinds & ~NESTED) !== 0 && ends.length > 0 ? "VARCHAR" : "JSON";
+    const type = scalarTypeOf(shape, this.#table.declared(path.at(-1) ?? "")?.number);
+    if (type === "VARCHAR" && hasRole("order")) checkOrder(shape, spelled);
+    if (type !== undefined) {
+      for (const { compared } of isItem ? [] : ends) widenConstants(compared, type);
+      return type;
+    }
+    const inner = this.#usesInside(name);
+    for (const { use, keys } of inner) this.#noteInJson(use, shape, path, keys);
+    const isMixed = !isItem && (kinds & ~NESTED) !== 0;
+    if (isMixed && hasRole("order", "other")) throw mixed(spelled, shape.examples);
+    return isMixed && ends.length > 0 && inner.length === 0 ? "VARCHAR" : "JSON";
+  }
+
+  /** The uses that lead through a name, with their steps after it. */
+  #usesInside(name: string): readonly { readonly use: Use; readonly keys: readonly string[] }[] {
+    return this.#uses.flatMap((use) => {
+      const at = use.steps.slice(0, -1).map(folded).indexOf(name);
+      return at < 0 ? [] : [{ use, keys: use.steps.slice(at + 1) }];
+    });
+  }
+
+  #noteInJson(
+    { node }: Use,
+    outer: Shape,
+    path: readonly string[],
+    steps: readonly string[],
+  ): void {
+    let [shape, keys]: [Shape, readonly string[]] = [outer, []];
+    for (const step of steps) {
+      const member = this.membersOf(shape, path).find(({ key }) => folded(key) === folded(step));
+      if (member?.shape === undefined)
+        throw absent(step, [shape], `$.${[...path, ...steps].map(written).join(".")}`);
+      [shape, keys] = [member.shape, [...keys, member.key]];
+    }
+    this.inJson.set(node, { keys, shape, type: this.typeOf(shape, [...path, ...keys]) });
   }
 
   #structOf(shape: Shape, path: readonly string[]): Structure | undefined {
     const members = this.membersOf(shape, path);
     const names = new Set(members.map(({ key }) => folded(key)));
     if (shape.isWhole && (shape.isCrowded || names.size < shape.members.size)) return undefined;
-    if (members.length > 0)
-      return Object.fromEntries(
-        members.map((one) => [one.key, this.typeOf(one.shape as Shape, [...path, one.key])]),
-      );
-    if (shape.isWhole) return undefined;
+    const nulls = this.#usesInside(folded(path.at(-1) ?? ""))
+      .map(({ keys: [key = ""] }) => folded(key))
+      .filter((key) => !names.has(key) && mayLack(this.#table, shape, key));
+    const types = [
+      ...members.map(({ key, shape: inner }) => [key, this.typeOf(inner as Shape, [...path, key])]),
+      ...nulls.map((key) => [key, "NULL"]),
+    ];
+    if (types.length > 0) return Object.fromEntries(types);
     // The binder then names the key that is missing.
-    return { [shape.members.keys().next().value || "none"]: "NULL" };
+    return shape.isWhole ? undefined : { [shape.members.keys().next().value || "none"]: "NULL" };
   }
 }
 

@@ -5,7 +5,7 @@ import { JsonScanner } from "../../../../base/lib/json-scanner.ts";
 import { toNumber, toTime } from "../../../operators/mod.ts";
 import type { Database } from "./duckdb.ts";
 import { HALF_PAIR, withoutMark } from "./stage.ts";
-import { folded } from "./tree.ts";
+import { callOf, folded, type Node } from "./tree.ts";
 
 const IS_NUMBER =
   "regexp_matches(typeof(x), '^(U?(TINY|SMALL|BIG|HUGE)?INT(EGER)?|DOUBLE|FLOAT|DECIMAL.*)$')";
@@ -29,6 +29,8 @@ const KEPT = {
 } as const;
 
 const MACROS = [
+  // Without a column of their name, these would give the word `duckdb`. With a parameter, they give an error.
+  ...["user", "current_user", "session_user", "current_role"].map((name) => `"${name}"(x) as x`),
   `to_number(x) as read_number(x::varchar, '.')::double, (x, mark) as read_number(x::varchar, mark)::double`,
   `unix_time(x) as case
     when x >= 1e12 and x < 1e13 then to_timestamp(x / 1000)
@@ -55,8 +57,21 @@ const MACROS = [
     json_extract_string(x, path))`,
 ];
 
-/** Defines the functions that some SQL calls, since each macro takes a millisecond. @param more Further macros. */
-export function defineFunctions(database: Database, sql: string, more: readonly string[]): void {
+/** The macros of one statement, which each read a value `v`. Equal calls must stay equal, as in `select` and `group by`. */
+export class Macros {
+  readonly #names = new Map<string, string>();
+
+  get definitions(): readonly string[] {
+    return Array.from(this.#names, ([body, name]) => `${name}(v) as ${body}`);
+  }
+
+  callOf(body: string, operand: Node): Node {
+    return callOf(this.#names.getOrInsert(body, `read_${this.#names.size}`), operand);
+  }
+}
+
+/** Defines the functions that some SQL calls, since each macro takes a millisecond. */
+export function defineFunctions(database: Database, sql: string, more: Macros): void {
   database.define("read_number", 2, (text, mark) => toNumber(text, mark)?.toString());
   database.define("read_time", 2, (text, order) =>
     toTime(order === "number" ? Number(text) : text, order),
@@ -67,8 +82,8 @@ export function defineFunctions(database: Database, sql: string, more: readonly 
   // A macro calls only earlier ones.
   const needed: string[] = [];
   const text = folded(sql);
-  for (const macro of [...MACROS, ...more].reverse()) {
-    const name = macro.slice(0, macro.indexOf("("));
+  for (const macro of [...MACROS, ...more.definitions].reverse()) {
+    const name = /\w+/.exec(macro)?.[0] ?? "";
     if ([text, ...needed].some((caller) => caller.includes(name))) needed.unshift(macro);
   }
   for (const macro of needed) database.run(`create macro ${macro}`);

@@ -5,6 +5,7 @@ import { Decimal } from "../../../../base/lib/decimal.ts";
 import { type Json, writeJson } from "../../../../base/lib/json.ts";
 import { headerObjectOf, listedHeadersOf } from "../../../../base/model/header-list.ts";
 import { RecordCursor } from "../../../../base/model/record.ts";
+import type { DeclaredField } from "../../../operators/mod.ts";
 import { type PartitionSlice, slicesOf } from "../../record-chunk.ts";
 import type { TableSource } from "../../sql-request.ts";
 import type { NodeChannel } from "../node-channel.ts";
@@ -42,11 +43,11 @@ export class TableLoader {
   readonly source: TableSource;
   readonly stage: Stage;
   readonly columns: Partial<Record<BuiltIn, Staged>> = {};
-  /** The names of the fields that a schema declares as decimals. */
-  readonly decimals = new Set<string>();
   readonly decoder: RecordDecoder | undefined;
   /** The records that were read, also those that could not be decoded. */
   records = 0;
+  /** The names of the fields that were decoded as decimals. */
+  readonly #decimals = new Set<string>();
   readonly #cursor = new RecordCursor();
   readonly #needsFields: boolean;
   /** Whether a path begins with no key. */
@@ -105,6 +106,11 @@ export class TableLoader {
       if (nexts.get(partition) === offset) nexts.delete(partition);
     }
     this.stage.end();
+  }
+
+  /** What the schemas of the records say about the fields with this name. */
+  declared(name: string): DeclaredField | undefined {
+    return this.#decimals.has(name) ? { number: "decimal" } : this.decoder?.declared.get(name);
   }
 
   get #isFull(): boolean {
@@ -173,7 +179,7 @@ export class TableLoader {
   /** Writes a decoded value with every decimal as a number, also those that a query returns as strings. */
   #jsonOf(value: Json, field: string): string {
     if (value instanceof Decimal) {
-      if (this.decimals.size < DECIMALS_MAX) this.decimals.add(field);
+      if (this.#decimals.size < DECIMALS_MAX) this.#decimals.add(field);
       return value.toString();
     }
     if (!hasDecimal(value)) return writeJson(value);
@@ -196,9 +202,12 @@ function interestOf({ uses, arrows }: Needs): Interest {
       .filter((step) => typeof step === "string")
       .flatMap((step) => [folded(step), folded(step).replace(FIELD_PREFIX, "")]);
   const paths = arrows.map(({ path }) => path);
+  const all = [...uses.map(({ steps }) => steps), ...paths];
   return {
-    names: new Set([...uses.map(({ steps }) => steps), ...paths].flatMap(namesOf)),
-    wholes: new Set(uses.flatMap(({ steps }) => namesOf(steps.slice(-1)))),
+    names: new Set(all.flatMap(namesOf)),
+    wholes: new Set(
+      all.flatMap((steps) => namesOf(steps.filter((step) => typeof step === "string").slice(-1))),
+    ),
     indexes: new Set(paths.flat().filter((step) => typeof step === "number")),
     keys: 0,
   };

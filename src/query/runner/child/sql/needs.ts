@@ -1,16 +1,8 @@
 // Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
 // each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
 
-import {
-  argumentsOf,
-  folded,
-  functionOf,
-  invalid,
-  isConversion,
-  literalOf,
-  type Node,
-  walk,
-} from "./tree.ts";
+import { comparedBy, type Role, roleOf } from "./roles.ts";
+import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
 
 const TABLES_MAX = 16;
 
@@ -22,8 +14,9 @@ export interface Use {
   readonly node: Node;
   /** As they are spelled, without the table. The first is empty if an expression precedes the second. */
   readonly steps: readonly string[];
-  /** `json`: before `->` or `->>`. `cast`: converted or counted, so it needs no type of its own. `order`: sorted or compared by size. */
-  role: "json" | "cast" | "order" | "other";
+  role: Role;
+  /** What it is compared with, and itself. */
+  readonly compared: readonly Node[];
 }
 
 /** `value->>'path'` with a constant path. */
@@ -32,6 +25,7 @@ export interface Arrow {
   readonly value: Node;
   readonly path: Path;
   readonly isCast: boolean;
+  readonly compared: readonly Node[];
 }
 
 /** What a statement needs of one topic. */
@@ -52,13 +46,12 @@ export function needsOf(statement: Node): readonly Needs[] {
   walk(statement, (node, around) => reader.takeRelation(node, around));
   walk(statement, (node, around) => reader.takeName(node, around));
   const topics = [...reader.topics.values()];
-  // A field is also ordered if its alias is.
+  // What is done with an alias is done with its field.
   for (const { uses } of topics) {
-    const ordered = new Set(
-      uses.filter(({ role }) => role === "order").map(({ steps }) => folded(steps.join())),
-    );
+    const special = uses.filter(({ role }) => role === "order" || role === "json");
+    const roles = new Map(special.map(({ steps, role }) => [folded(steps.join()), role]));
     for (const use of uses)
-      if (use.role === "other" && ordered.has(folded(use.node.alias ?? ""))) use.role = "order";
+      if (use.role === "other") use.role = roles.get(folded(use.node.alias ?? "")) ?? "other";
   }
   if (topics.length > TABLES_MAX) throw invalid(`Statement reads more than ${TABLES_MAX} tables`);
   if (topics.length === 1) for (const topic of topics) topic.rowsMax = rowsPeekedBy(statement);
@@ -131,11 +124,16 @@ class NameReader {
     const role = roleOf(node, around);
     if (role === undefined) return;
     for (const topic of this.#topicsBehind(names))
-      topic.uses.push({ node, steps: isQualified ? names.slice(1) : names, role });
+      topic.uses.push({
+        node,
+        steps: isQualified ? names.slice(1) : names,
+        role,
+        compared: comparedBy(around.at(-1)),
+      });
     // A table can have the name of one of its objects.
     if (isQualified && relations.some((one) => !one.alias))
       for (const topic of this.topics.values())
-        topic.uses.push({ node, steps: names, role: "cast" });
+        topic.uses.push({ node, steps: names, role: "cast", compared: [] });
   }
 
   /** Notes `value->>'a'` or `value->'a'->>'b'`, if `value` is surely that of a topic. */
@@ -157,7 +155,14 @@ class NameReader {
     if (sources === undefined || !sources.every(isSure)) return;
     const direct = sources.every((source) => this.#topicAt.has(source)) ? sources : [];
     const topics = direct.flatMap((source) => this.#topicsIn(source));
-    const arrow = { node, value, path: steps.flat() as Path, isCast: isConversion(around.at(-1)) };
+    const isCast = roleOf(node, around) === "cast";
+    const arrow = {
+      node,
+      value,
+      path: steps.flat() as Path,
+      isCast,
+      compared: comparedBy(around.at(-1)),
+    };
     for (const topic of topics.length > 0 ? topics : this.topics.values()) topic.arrows.push(arrow);
     for (const part of [...parts, value]) this.#taken.add(part);
   }
@@ -179,62 +184,20 @@ class NameReader {
 const isJsonTable = (source: Node): boolean => functionOf(source.function).startsWith("json_");
 
 /** The tables, subqueries and table functions that a `from` joins. */
-function sourcesIn(from: (Node & { source?: Node }) | undefined): readonly Node[] {
+export function sourcesIn(from: (Node & { source?: Node }) | undefined): readonly Node[] {
   if (from?.type === "JOIN") return [...sourcesIn(from.left), ...sourcesIn(from.right)];
   if (from?.type === "PIVOT") return sourcesIn(from.source);
   return from === undefined || from.type === "EMPTY" ? [] : [from];
 }
 
 /** Whether a `with` defines a name where it is used. A definition sees only the earlier ones, and itself if it is recursive. */
-function isDefined(name: string, around: readonly Node[]): boolean {
+export function isDefined(name: string, around: readonly Node[]): boolean {
   return around.some((outer, i) => {
     const definitions = outer.cte_map?.map ?? [];
     const own = definitions.findIndex(({ value }) => Object.values(value).includes(around[i + 1]));
     const seen = own < 0 ? definitions : definitions.slice(0, own);
     return folded(outer.cte_name ?? "") === name || seen.some(({ key }) => folded(key) === name);
   });
-}
-
-/** Undefined: the name is an alias of the select list. */
-function roleOf(node: Node, around: readonly Node[]): Use["role"] | undefined {
-  const [parent, modifier, select] = [around.at(-1), around.at(-2), around.at(-3)];
-  const isItem = (item: Node): boolean =>
-    folded(item.alias ?? "") === folded(node.column_names?.join() ?? "");
-  if (
-    modifier?.type === "ORDER_MODIFIER" &&
-    parent?.null_order &&
-    select?.select_list?.some(isItem)
-  )
-    return undefined;
-  const isCounted =
-    /^OPERATOR_IS_(?:NOT_)?NULL$/.test(parent?.type ?? "") || functionOf(parent) === "count";
-  if (isConversion(parent) || isCounted) return "cast";
-  const isOperand = functionOf(parent) === "->>" && argumentsOf(parent ?? {})[0] === node;
-  if (isOperand || (parent?.syntax_type === "SINGLE_ARROW" && parent.lhs === node)) return "json";
-  return isOrdered(node, parent) ? "order" : "other";
-}
-
-/** Whether an expression is sorted, or compared by its size. */
-export function isOrdered(node: Node, parent: Node | undefined): boolean {
-  const name = functionOf(parent);
-  const isBySize = /^COMPARE_(?:LESS|GREATER|BETWEEN)/.test(parent?.type ?? "");
-  const isExtreme = /^(?:min|max|least|greatest|median|quantile\w*)$/.test(name);
-  const isKey =
-    /^(?:arg_?(?:min|max)|(?:min|max)_by)$/.test(name) && argumentsOf(parent ?? {})[1] === node;
-  return (
-    parent?.null_order !== undefined || isBySize || isExtreme || isKey || isSortedItem(node, parent)
-  );
-}
-
-/** Whether `order by` names an item of a select list, by its alias or its number. */
-function isSortedItem(item: Node, select: Node | undefined): boolean {
-  const number = (select?.select_list?.indexOf(item) ?? -1) + 1;
-  const orders = select?.modifiers?.flatMap((one) => (one as Node["order_bys"])?.orders ?? []);
-  const isIt = ({ expression: by }: Node): boolean =>
-    by?.class === "STAR" ||
-    literalOf(by, "INTEGER") === `${number}` ||
-    folded(by?.column_names?.join() ?? "?") === folded(item.alias ?? "");
-  return number > 0 && (orders?.some(isIt) ?? false);
 }
 
 const PATH_STEP = /\.(?:"((?:[^"\\]|\\.)*)"|([^.[\]"*]+))|\[(?:#(?=-))?(-?\d+)\]/gy;

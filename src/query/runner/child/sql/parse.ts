@@ -1,5 +1,5 @@
 // Turns the text of a statement into a syntax tree. Before that, DuckDB's own tokens settle what its grammar would not:
-// `at` and `offset` as names, `:name` as a parameter, and that `value->>'a'` binds more tightly than any operator.
+// `at` and `offset` as names, `:name` as a parameter, and that `->>'a'` binds more tightly than any operator.
 
 import { decodeText, encodeText } from "../../../../base/lib/bytes.ts";
 import { writeJson } from "../../../../base/lib/json.ts";
@@ -104,24 +104,38 @@ function respelled(token: Token, i: number, tokens: readonly Token[]): Token {
     : token;
 }
 
-/** Puts parentheses around each `->` and `->>` that leads from `value` along a constant. */
+/** Puts parentheses around each `->` and `->>` that has a constant or a parameter after it. */
 function withArrowsGrouped(tokens: readonly Token[]): readonly Token[] {
   const grouped = tokens.map((token) => ({ ...token }));
+  const wordAt = (i: number): string => tokens[i]?.word ?? "";
+  /** Where the operand begins that ends at each token. */
+  const starts: number[] = [];
+  const opened: number[] = [];
   for (const [i, { word }] of tokens.entries()) {
-    const first = grouped[tokens[i - 1]?.word === "." ? i - 2 : i];
-    if (!/^"?value"?$/.test(word) || first === undefined || tokens[i - 3]?.word === ".") continue;
-    for (let at = i + 1; /^->>?$/.test(tokens[at]?.word ?? ""); at += 1) {
-      at += /^[-$:]$/.test(tokens[at + 1]?.word ?? "") ? 2 : 1;
-      const last = grouped[at];
-      if (
-        last === undefined ||
-        (!/^['\d?]/.test(last.word + (tokens[at - 1]?.word ?? "")) &&
-          !/^[$:]$/.test(tokens[at - 1]?.word ?? ""))
-      )
-        break;
-      first.text = `(${first.text}`;
-      last.text = `${last.text})`;
-    }
+    if (word === "(" || word === "[") opened.push(i);
+    const own = word === ")" || word === "]" ? (opened.pop() ?? i) : i;
+    const isCall = own < i && tokens[own - 1]?.gap === "" && /^[\p{L}_")\]]/u.test(wordAt(own - 1));
+    const isPart = /^(?:\.|::)$/.test(wordAt(own - 1));
+    const arrow =
+      /^[-$:]$/.test(wordAt(i - 1)) && /^[\w]/.test(word)
+        ? i - 2
+        : /^['\d?]/.test(word)
+          ? i - 1
+          : -1;
+    const isStep = /^->>?$/.test(wordAt(arrow));
+    const start = starts[isStep ? arrow - 1 : isCall ? own - 1 : isPart ? own - 2 : -1] ?? own;
+    starts.push(start);
+    const [first, last] = [grouped[start], grouped[i]];
+    // `'{"a":' || '1}' ->> 'a'` is meant as DuckDB reads it.
+    if (
+      !isStep ||
+      first === undefined ||
+      last === undefined ||
+      (first.word.startsWith("'") && wordAt(start - 1) === "||")
+    )
+      continue;
+    first.text = `(${first.text}`;
+    last.text = `${last.text})`;
   }
   return grouped;
 }

@@ -33,7 +33,8 @@ const asNested = (text: string): Cell =>
 const RECORD_BYTES = /^(?:key|value)$/i;
 
 function conversionOf(name: string, type: string): Conversion {
-  if (/^(?:STRUCT|MAP|UNION|TUPLE|JSON$|VARIANT$)|\]$/.test(type)) {
+  if (type === "JSON") return ["$::varchar", asNested];
+  if (/^(?:STRUCT|MAP|UNION|TUPLE|VARIANT$)|\]$/.test(type)) {
     // Times are spelled in UTC, without a zone.
     const plain = type.replace(
       /"(?:[^"]|"")*"|(TIMESTAMP)(?: WITH TIME ZONE|TZ(_NS))/g,

@@ -39,7 +39,7 @@ const [MINUS, DOT, ZERO, NINE] = [45, 46, 48, 57];
 
 const TIME =
   /^(?!0000)\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{1,9})?)?(?:Z|[+-][01]\d(?::?[0-5]\d)?)?)?$/;
-const TIME_CHARS_MAX = 35;
+const TIME_CHARS_MAX = 60;
 const DATE_CHARS = 10;
 
 /** Which fields of a topic are looked at. */
@@ -69,8 +69,10 @@ export class Shape {
   /** The most digits before and after the point. */
   digits = 0;
   scale = 0;
-  /** Whether some number does not fit into a double, or into 64 bits, and whether some time does not fit into 64 bits of nanoseconds. */
+  /** Whether a double would change the digits of some number, and whether that is more than writing 17 of them shorter. */
   isLong = false;
+  isRounded = false;
+  /** Whether some integer does not fit into 64 bits, and some time not into 64 bits of nanoseconds. */
   isHuge = false;
   isFar = false;
   /** Whether some keys are missing in `members`. */
@@ -85,12 +87,15 @@ export class Shape {
   item: Shape | undefined;
   readonly itemsAt = new Map<number, Shape>();
   readonly isWhole: boolean;
+  /** The key of the values, or of their list. Empty for whole records. */
+  readonly key: string;
   readonly #interest: Interest;
   readonly #depth: number;
   readonly #start: Pick<Member, "next"> = { next: undefined };
   #shown = 0;
 
-  constructor(interest: Interest, isWhole: boolean, depth = 0) {
+  constructor(interest: Interest, isWhole: boolean, key = "", depth = 0) {
+    this.key = key;
     this.#interest = interest;
     this.isWhole = isWhole;
     this.#depth = depth;
@@ -147,7 +152,8 @@ export class Shape {
     interest.keys += 1;
     this.#shown += Number(isShown);
     const isWhole = this.isWhole || interest.wholes.has(folded(key));
-    const shape = isNamed || isShown ? new Shape(interest, isWhole, this.#depth + 1) : undefined;
+    const shape =
+      isNamed || isShown ? new Shape(interest, isWhole, key, this.#depth + 1) : undefined;
     return this.members.getOrInsert(key, {
       key,
       bytes: encodeText(`${JSON.stringify(key)}:`),
@@ -170,7 +176,7 @@ export class Shape {
   #takeList(json: JsonScanner): void {
     if ((this.kinds & KIND.list) === 0) this.examples.push("[…]");
     this.kinds |= KIND.list;
-    const fresh = (): Shape => new Shape(this.#interest, this.isWhole, this.#depth + 1);
+    const fresh = (): Shape => new Shape(this.#interest, this.isWhole, this.key, this.#depth + 1);
     this.item ??= fresh();
     for (let i = 0, isMore = json.enter(OPEN_LIST); isMore; isMore = json.next(OPEN_LIST), i++) {
       const { at } = json;
@@ -187,12 +193,14 @@ export class Shape {
     this.stringBytes = this.stringBytes === 0 || this.stringBytes === size ? size : -1;
     if (this.samples.length < SAMPLES_MAX) this.samples.push(excerptOf(bytes, start, end));
     if ((this.kinds & KIND.text) !== 0 || size > TIME_CHARS_MAX) return KIND.text;
-    const text = bytes.toString("latin1", start, end);
+    const written = bytes.toString("latin1", start, end);
+    // Some writers escape the plus of an offset.
+    const text: string = written.includes("\\") ? JSON.parse(`"${written}"`) : written;
     if (!TIME.test(text)) return /^(?:NaN|-?Infinity)$/.test(text) ? KIND.infinite : KIND.text;
     const day = 10 * text.charCodeAt(8) + text.charCodeAt(9) - 11 * ZERO;
     if (day > 28 && new Date(text.slice(0, DATE_CHARS)).getUTCDate() !== day) return KIND.text;
     this.isFar ||= text < "1678" || text > "2262";
-    if (size === DATE_CHARS) return KIND.date;
+    if (text.length === DATE_CHARS) return KIND.date;
     return size > 26 && /\.\d{7}/.test(text) ? KIND.nanos : KIND.time;
   }
 
@@ -207,14 +215,22 @@ export class Shape {
     const kind = at < end ? KIND.exponent : point < 0 ? KIND.integer : KIND.fraction;
     if (kind !== KIND.exponent && at - first <= DOUBLE_DIGITS) return kind;
     const mayBeHuge = digits > 19 || (digits === 19 && bytes[first] === NINE);
-    if (this.isLong && (this.isHuge || !mayBeHuge)) return kind;
+    if (this.isRounded && (this.isHuge || !mayBeHuge)) return kind;
     const text = bytes.toString("latin1", start, end);
     const exact = exactNumber(text);
-    this.isLong ||= typeof exact !== "number" && String(Number(text)) !== text;
+    if (typeof exact !== "number" && String(Number(text)) !== text) {
+      const isRounded = digitsOf(Number(text).toPrecision(17)) !== digitsOf(text);
+      if (isRounded && !this.isRounded) this.examples.unshift(excerptOf(bytes, start, end));
+      this.isRounded ||= isRounded;
+      this.isLong = true;
+    }
     this.isHuge ||= mayBeHuge && (typeof exact !== "bigint" || BigInt.asIntN(64, exact) !== exact);
     return kind;
   }
 }
+
+/** The significant digits of a number. */
+const digitsOf = (text: string): string => text.replace(/e.*|\D/gi, "").replace(/^0+|0+$/g, "");
 
 const excerptOf = (bytes: Buffer, start: number, end: number): string =>
   end - start > EXAMPLE_BYTES_MAX

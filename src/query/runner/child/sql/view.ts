@@ -4,30 +4,29 @@ import { quoted } from "../../../../base/lib/sql-name.ts";
 import { distinctNames } from "../row-writer.ts";
 import { STAGE } from "./duckdb.ts";
 import { type FieldType, FieldTypes, kindsOf, type Structure, stepOf } from "./field-types.ts";
+import type { Macros } from "./functions.ts";
 import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
-import type { Use } from "./needs.ts";
+import type { Path, Use } from "./needs.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
-import { folded, invalid, stringOf } from "./tree.ts";
+import { folded, invalid, replace, stringOf } from "./tree.ts";
 
 /** A table as a statement sees it. */
 export interface View {
-  readonly sql: string;
+  /** The name and the expression of each column. */
+  readonly columns: readonly (readonly [string, string])[];
   readonly types: Readonly<Record<string, FieldType>>;
 }
 
 const isBuiltIn = (name: string): name is BuiltIn => Object.hasOwn(BUILT_IN, name);
 
-/**
- * Makes the view of a loaded table. Throws `Refused`.
- * @param nulls Further columns for a table without rows, which has no fields of its own.
- */
-export function viewOf(table: TableLoader, nulls: readonly string[]): View {
+/** Finds the columns of a loaded table, and adapts the statement's names and constants to them. Throws `Refused`. */
+export function viewOf(table: TableLoader, macros: Macros): View {
   const { needs, stage } = table;
   const keys = new Set(stage.root.members.keys().map(folded));
   const uses = needs.uses
     .map((use) => resolved(use, keys, needs.name))
     .filter((use) => use !== undefined);
-  const types = new FieldTypes(uses, table.decimals);
+  const types = new FieldTypes(uses, table);
   const own = Object.entries(table.columns).map(([name, staged]) => {
     const conversions = {
       double: "$::bigint",
@@ -47,16 +46,25 @@ export function viewOf(table: TableLoader, nulls: readonly string[]): View {
       const type = types.typeOf(member.shape as Shape, [name]);
       return [name, readerOf(table, member, type), type] as const;
     });
-  const columns = [...own, ...fields, ...nulls.map((name) => [name, "null"] as const)];
+  for (const [node, { keys, shape, type }] of types.inJson) {
+    const outer = { ...node, column_names: node.column_names?.slice(0, -keys.length) ?? [] };
+    const json = `json_extract(${exact("v::varchar", false, hasLongFraction(shape))}, ${pathOf(keys)})`;
+    replace(node, macros.callOf(`from_json(${json}, ${stringOf(JSON.stringify(type))})`, outer));
+  }
+  return {
+    columns: [...own, ...fields.map(([name, sql]) => [name, sql] as const)],
+    types: Object.fromEntries(fields.flatMap(([name, , type]) => kindsOf(stepOf(name), type))),
+  };
+}
+
+/** The statement that creates a table's view. */
+export function createView({ needs, stage }: TableLoader, columns: View["columns"]): string {
   const names = distinctNames(
     columns.map(([name]) => name),
     folded,
   );
   const list = columns.map(([, sql], i) => `${sql} as ${quoted(names[i] ?? "")}`);
-  return {
-    sql: `create or replace view ${quoted(needs.name)} as select ${list.join() || `null as ${STAGE}`} from ${stage.table}`,
-    types: Object.fromEntries(fields.flatMap(([name, , type]) => kindsOf(stepOf(name), type))),
-  };
+  return `create or replace view ${quoted(needs.name)} as select ${list.join() || `null as ${STAGE}`} from ${stage.table}`;
 }
 
 /** Settles whether a use means a built-in column, which gives undefined, or a field. `_key` becomes `key` in the statement. */
@@ -99,7 +107,8 @@ function readerOf({ stage }: TableLoader, member: Member, type: Structure): stri
   if (type === "VARCHAR")
     return `if(${staged} ^@ '"', json_extract_string(${json}, '$'), ${staged})`;
   const filled = (shape.kinds & KIND.empty) === 0 ? staged : `nullif(${staged}, '""')`;
-  if (type === "DATE" || type.startsWith("TIMESTAMP")) return `${filled}[2:-2]::${type}`;
+  if (type === "DATE" || type.startsWith("TIMESTAMP"))
+    return `json_extract_string(${filled}, '$')::${type}`;
   return (shape.kinds & KIND.infinite) === 0
     ? `${filled}::${type}`
     : `trim(${filled}, '"')::${type}`;
@@ -115,3 +124,15 @@ export const hasLongFraction = (shape: Shape | undefined): boolean =>
   ((shape.isLong && shape.scale > 0) ||
     hasLongFraction(shape.item) ||
     shape.members.values().some((member) => hasLongFraction(member.shape)));
+
+/** A path as a user writes it. */
+export const spelled = (path: Path, spell: (key: string) => string): string =>
+  `$${path.map((step) => (typeof step === "string" ? `.${spell(step)}` : `[${step < 0 ? "#" : ""}${step}]`)).join("")}`;
+
+/** A path as a constant of SQL. DuckDB takes the key `*` for a wildcard, except in a JSON pointer. */
+export const pathOf = (path: Path): string =>
+  stringOf(
+    path.includes("*")
+      ? path.map((step) => `/${`${step}`.replaceAll("~", "~0").replaceAll("/", "~1")}`).join("")
+      : spelled(path, (key) => `"${key.replaceAll(/["\\]/g, "\\$&")}"`),
+  );

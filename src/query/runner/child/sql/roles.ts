@@ -1,0 +1,63 @@
+// What a statement does with a value, as far as that decides which type the value needs.
+
+import { argumentsOf, folded, functionOf, isConversion, literalOf, type Node } from "./tree.ts";
+
+/** `json`: read as JSON. `cast`: converted or counted, so it needs no type of its own. `order`: sorted or compared by size. */
+export type Role = "json" | "cast" | "order" | "other";
+
+/** Undefined: the node is a name that stands for an alias of the select list. @param around The nodes around it, the nearest last. */
+export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
+  const [parent, modifier, select] = [around.at(-1), around.at(-2), around.at(-3)];
+  const isItem = (item: Node): boolean =>
+    folded(item.alias ?? "") === folded(node.column_names?.join() ?? "?");
+  if (
+    modifier?.type === "ORDER_MODIFIER" &&
+    parent?.null_order &&
+    select?.select_list?.some(isItem)
+  )
+    return undefined;
+  const name = functionOf(parent);
+  const isJson = /^(?:->>|json_\w+|to_json)$/.test(name) && argumentsOf(parent ?? {})[0] === node;
+  const isArrow = parent?.syntax_type === "SINGLE_ARROW" && parent.lhs === node;
+  if (isJson || isArrow || /^json$/i.test(parent?.type_expr?.type_name ?? "")) return "json";
+  if (
+    isConversion(parent) ||
+    /^OPERATOR_IS_(?:NOT_)?NULL$/.test(parent?.type ?? "") ||
+    name === "count"
+  )
+    return "cast";
+  const isPassedOn = parent?.type === "OPERATOR_COALESCE" || /^(?:ifnull|nullif|trim)$/.test(name);
+  if (parent !== undefined && isPassedOn)
+    return roleOf(parent, around.slice(0, -1)) === "order" ? "order" : "other";
+  const isBySize = /^COMPARE_(?:LESS|GREATER|BETWEEN)/.test(parent?.type ?? "");
+  return isBySize || isSorted(node, parent) ? "order" : "other";
+}
+
+/** Whether an expression is sorted, or the least or the greatest of its values is chosen. */
+export function isSorted(node: Node, parent: Node | undefined): boolean {
+  const name = functionOf(parent);
+  const isExtreme = /^(?:min|max|least|greatest|median|quantile\w*)$/.test(name);
+  const isKey =
+    /^(?:arg_?(?:min|max)|(?:min|max)_by)$/.test(name) && argumentsOf(parent ?? {})[1] === node;
+  return parent?.null_order !== undefined || isExtreme || isKey || isSortedItem(node, parent);
+}
+
+/** Whether `order by` names an item of a select list, by its alias or its number. */
+function isSortedItem(item: Node, select: Node | undefined): boolean {
+  const number = (select?.select_list?.indexOf(item) ?? -1) + 1;
+  const orders = select?.modifiers?.flatMap((one) => (one as Node["order_bys"])?.orders ?? []);
+  const isIt = ({ expression: by }: Node): boolean =>
+    by?.class === "STAR" ||
+    literalOf(by, "INTEGER") === `${number}` ||
+    folded(by?.column_names?.join() ?? "?") === folded(item.alias ?? "");
+  return number > 0 && (orders?.some(isIt) ?? false);
+}
+
+/** The operands of a comparison, also of `in` and `between`; none for any other node. */
+export function comparedBy(node: Node | undefined): readonly Node[] {
+  if (!node?.type?.startsWith("COMPARE_")) return [];
+  return (
+    node.children ??
+    [node.left, node.right, node.input, node.lower, node.upper].filter((part) => part !== undefined)
+  );
+}

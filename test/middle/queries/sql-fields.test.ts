@@ -135,7 +135,7 @@ test.each([
     "select date_part('hour', last), date_trunc('week', last * 1000) from orders where last > 0",
     [[10, "2024-04-29"]],
   ],
-  ["select tags->>0, tags[1] from orders where tags is not null", [["a", "a"]]],
+  ["select value->'tags'->>0, tags[1] from orders where tags is not null", [["a", "a"]]],
   ["select login from orders o join users u on o.id = u.id order by 1", [["ann"], ["cat"]]],
   ["select login from orders join users using (id) order by 1", [["ann"], ["cat"]]],
   ["select actor.login from orders join users actor2 using (id) where id = 1", [["ann"]]],

@@ -134,6 +134,10 @@ export class FieldTypes {
       ends.some(({ role }) => roles.includes(role));
     // A struct would give JSON functions the keys of other records, and respelled values.
     const isJson = (kinds & NESTED) !== 0 && hasRole("json");
+    if (isJson && hasRole("other"))
+      throw invalid(
+        `${spelled} is used both as JSON and as a list or struct, whose indexes differ: write value->'$.${spelled}' for its JSON`,
+      );
     // What is no object has no fields, which matters only to who sees the whole value.
     const isObject = shape.isWhole ? kinds === KIND.object : (kinds & KIND.object) !== 0;
     const struct = isObject && !isJson ? this.#structOf(shape, path) : undefined;
@@ -149,7 +153,7 @@ export class FieldTypes {
     const inner = this.#usesInside(name);
     for (const { use, keys } of inner) this.#noteInJson(use, shape, path, keys);
     const isMixed = !isItem && (kinds & ~NESTED) !== 0;
-    if (isMixed && hasRole("order", "other")) throw mixed(spelled, shape.examples);
+    if (isMixed && hasRole("order", "shown", "other")) throw mixed(spelled, shape.examples);
     return isMixed && ends.length > 0 && inner.length === 0 ? "VARCHAR" : "JSON";
   }
 

@@ -14,7 +14,7 @@ export interface Use {
   readonly node: Node;
   /** As they are spelled, without the table. The first is empty if an expression precedes the second. */
   readonly steps: readonly string[];
-  role: Role;
+  readonly role: Role;
   /** What it is compared with, and itself. */
   readonly compared: readonly Node[];
 }
@@ -48,10 +48,10 @@ export function needsOf(statement: Node): readonly Needs[] {
   const topics = [...reader.topics.values()];
   // What is done with an alias is done with its field.
   for (const { uses } of topics) {
-    const special = uses.filter(({ role }) => role === "order" || role === "json");
-    const roles = new Map(special.map(({ steps, role }) => [folded(steps.join()), role]));
-    for (const use of uses)
-      if (use.role === "other") use.role = roles.get(folded(use.node.alias ?? "")) ?? "other";
+    const byName = Map.groupBy(uses, ({ steps }) => folded(steps.join()));
+    for (const use of uses.filter(({ role, node }) => role === "shown" && node.alias))
+      for (const role of new Set(byName.get(folded(use.node.alias ?? ""))?.map((one) => one.role)))
+        uses.push({ ...use, role });
   }
   if (topics.length > TABLES_MAX) throw invalid(`Statement reads more than ${TABLES_MAX} tables`);
   if (topics.length === 1) for (const topic of topics) topic.rowsMax = rowsPeekedBy(statement);

@@ -2,8 +2,8 @@
 
 import { argumentsOf, folded, functionOf, isConversion, literalOf, type Node } from "./tree.ts";
 
-/** `json`: read as JSON. `cast`: converted or counted, so it needs no type of its own. `order`: sorted or compared by size. */
-export type Role = "json" | "cast" | "order" | "other";
+/** `json`: read as JSON. `cast`: converted or counted, so it needs no type of its own. `order`: sorted or compared by size. `shown`: only selected. */
+export type Role = "json" | "cast" | "order" | "shown" | "other";
 
 /** Undefined: the node is a name that stands for an alias of the select list. @param around The nodes around it, the nearest last. */
 export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
@@ -30,7 +30,8 @@ export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
   if (parent !== undefined && isPassedOn)
     return roleOf(parent, around.slice(0, -1)) === "order" ? "order" : "other";
   const isBySize = /^COMPARE_(?:LESS|GREATER|BETWEEN)/.test(parent?.type ?? "");
-  return isBySize || isSorted(node, parent) ? "order" : "other";
+  if (isBySize || isSorted(node, parent)) return "order";
+  return parent?.select_list?.includes(node) ? "shown" : "other";
 }
 
 /** Whether an expression is sorted, or the least or the greatest of its values is chosen. */

@@ -47,7 +47,8 @@ export function viewOf(table: TableLoader, macros: Macros): View {
       return [name, readerOf(table, member, type), type] as const;
     });
   for (const [node, { keys, shape, type }] of types.inJson) {
-    const outer = { ...node, column_names: node.column_names?.slice(0, -keys.length) ?? [] };
+    if (node.column_names === undefined) continue;
+    const outer = { ...node, column_names: node.column_names.slice(0, -keys.length) };
     const json = `json_extract(${exact("v::varchar", false, hasLongFraction(shape))}, ${pathOf(keys)})`;
     replace(node, macros.callOf(`from_json(${json}, ${stringOf(JSON.stringify(type))})`, outer));
   }

@@ -1,0 +1,88 @@
+// Statements to which DuckDB alone, or a struct in place of JSON, would give a wrong answer; and those over a quiet part of a topic.
+
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { startHttpNode } from "../../support/sim/http-node.ts";
+
+setDefaultTimeout(60_000);
+const node = await startHttpNode();
+afterAll(() => node[Symbol.asyncDispose]());
+const post = async (path, body) => {
+  const headers = { authorization: "Bearer dev" };
+  return (await fetch(`${node.url}/broker/${path}`, { method: "POST", headers, body })).json();
+};
+const sql = (body) => post("sql", JSON.stringify(body));
+const TOPICS = {
+  t: [
+    '{"amount":"9.50","day":"2024-05-01","at":"2024-05-01T10:00:00Z","ms":120,"user":"ann","p":0.5,"labels":{"app":"a","t":"2024-05-01T10:00:00+02:00"},"m":{"a":{"b":1}},"items":[{"sku":"pen"}],"req":{"path":"/a","user":"u"}}',
+    '{"amount":"100.00","day":"2024-05-02","at":"2024-05-02T10:00:00\\u002B00:00","ms":80,"p":1.0000000000000001e-05,"labels":{"team":"x"},"m":"none","req":{"path":"/b"}}',
+  ],
+  other: ['{"id":1}'],
+  scores: ['{"id":1,"score":7,"place":{"city":"Ulm"}}'],
+};
+for (const [name, lines] of Object.entries(TOPICS)) {
+  await post("topics", JSON.stringify({ name, partitions: 1 }));
+  await post(`topics/${name}/produce-ndjson`, lines.join("\n"));
+}
+
+test.each([
+  [
+    "select m->'a'->>'b', items->0->>'sku', user || '/' || req->>'path' from t limit 1",
+    [["1", "pen", "ann//a"]],
+  ],
+  ["select count(*) from t where json_extract(value, '$.m')->'a'->>'b' = '1'", [[1]]],
+  ["select e.key from t, json_each(labels) e order by 1", [["app"], ["t"], ["team"]]],
+  ["select labels->>'t', labels.app from t limit 1", [["2024-05-01T10:00:00+02:00", "a"]]],
+  ["select m, m.a.b + 1 from (select * from t where m.a.b = 1)", undefined],
+  ["select ms from (select * from t where m.a.b = 1)", [[120]]],
+  [
+    "select amount = 10, amount in (100), value->>'amount' = 10 from t",
+    [
+      [false, false, false],
+      [false, true, false],
+    ],
+  ],
+  [
+    "select ms = '119.6', ms > '119.6', value->>'ms' = '119.6' from t limit 1",
+    [[false, true, false]],
+  ],
+  ["select day from t where day >= '2024-05-01T10:00:00Z'", [["2024-05-02"]]],
+  ["select max(at), min(p) from t", [["2024-05-02 10:00:00", 0.000_01]]],
+  [
+    "select date_trunc('day', at, 'Asia/Tokyo') as at from t where at < now() order by 1 limit 1",
+    [["2024-05-01"]],
+  ],
+  ["select user from other where id in (select ms from t where user = 'ann')", undefined],
+  ["select items->>0, items[1] from t", undefined],
+  ["with a as (select items as i, items->>0 from t) select i[1] from a", undefined],
+  ["select max(coalesce(amount, '0')) from t", undefined],
+  ["select 1 from t where json_extract(value, '$.user') like 'a%'", undefined],
+  ["select max(e.value) from t, json_each(labels) e", undefined],
+])("%s", async (statement, rows) => {
+  const reply = await sql({ sql: statement });
+  if (rows === undefined) expect(reply).toMatchObject({ error: "invalid_sql" });
+  else expect(reply.rows ?? reply.message).toEqual(rows);
+});
+
+test.each([
+  [1, "select req.user, user, items from t", [[null, null, null]]],
+  [2, "select item.sku, items[1].sku from t, unnest(items) as u(item)", []],
+  [
+    2,
+    "select at - lag(at) over (order by at) > interval 1 hour, time_bucket(interval 1 hour, day) from t where ms > 1",
+    [],
+  ],
+])("from offset %d on, %s", async (offset, statement, rows) => {
+  const reply = await sql({ sql: statement, from_offsets: { t: [offset] } });
+  expect(reply.rows ?? reply.message).toEqual(rows);
+});
+
+test("a schema's double is one, and a field that it declares is null only where it belongs", async () => {
+  const schema_text =
+    'syntax = "proto3"; message Score { message Place { string city = 1; optional string zip = 2; } int32 id = 1; double score = 2; Place place = 3; optional string note = 4; }';
+  const decode = { type: "proto", encoding: "json", schema_text };
+  const reply = await sql({ sql: "select typeof(score), note, place.zip from scores", decode });
+  expect(reply.rows ?? reply.message).toEqual([["DOUBLE", null, null]]);
+  expect(await sql({ sql: "select zip from scores", decode })).toMatchObject({
+    error: "invalid_sql",
+  });
+});

@@ -22,6 +22,10 @@ const NODE_REST = "test/middle/contract/node-rest.test.ts";
 const COMMANDS = "test/middle/contract/client-commands.test.ts";
 const ALL_RECORDS = "Queries and joins answer from all records";
 const MISTAKES = "Queries and joins refuse mistakes";
+const SQL_SUITE = "test/suites/http/sql.ts";
+const DUCKDB = "SQL runs on [DuckDB]";
+const BOOLEANS = "`x > 1`, or a boolean field, in a reply";
+const NO_COMMON_TYPE = "a field or `value->>` with numbers and strings";
 
 /** One difference for each of several tests that share their code. The first has the edits. */
 const forEach = (tests: readonly string[], shared: Omit<Difference, "test">): Difference[] =>
@@ -240,6 +244,146 @@ export const DIFFERENCES: readonly Difference[] = [
     lines: [ALL_RECORDS],
     edited: "test/suites/http/stream-questions.ts",
     edits: [['order_by: [{ field: "n" }] } });', 'order_by: [{ field: "n" }], emit_rows: 0 } });']],
+  },
+  {
+    file: COMMANDS,
+    test: "statements print their rows as lines",
+    lines: ["text, which is not added or ordered"],
+    edits: [["value * 1 as n", "value::int as n"]],
+  },
+  {
+    file: "test/middle/contract/sql-answers.test.ts",
+    test: "ten questions have the same answers as in DuckDB, each in one request",
+    lines: ["`(x > 1)::int`, also in `avg`", "the `value` of `json_each`"],
+    edited: "docs/concepts/sql.md",
+    edits: [
+      ["avg(status >= 400)", "avg((status >= 400)::int)"],
+      ["sum(item.value->>'price')", "sum((item.value->>'price')::int)"],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "SQL gives the further columns only to a statement that needs them",
+    lines: ["| `select *` | the built-in columns | also the fields", BOOLEANS],
+    edited: "test/suites/http/exact-records.ts",
+    edits: [
+      ['from $t")).columns).toHaveLength(6)', 'from $t")).columns).toHaveLength(7)'],
+      ["toEqual([7, 2])", "toEqual([9, 0])"],
+      ["select value is null,", "select (value is null)::int,"],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "shows offset, time, key, value and headers of a record",
+    lines: [DUCKDB],
+    edited: SQL_SUITE,
+    edits: [['["text"],\n        ["blob"],', '["BLOB"], ["BLOB"]']],
+  },
+  {
+    file: NODE_REST,
+    test: "keeps integers exact, in parameters and in rows",
+    lines: [BOOLEANS],
+    edited: SQL_SUITE,
+    edits: [['9007199254740994,1,"a"', '9007199254740994,true,"a"']],
+  },
+  {
+    file: NODE_REST,
+    test: "refuses what does not read, and names the reason",
+    lines: [DUCKDB],
+    edited: SQL_SUITE,
+    edits: [
+      ['selec 1`, "must read"', 'selec 1`, "syntax error"'],
+      ['\\nx`, "more than one', '\\nselect 2`, "more than one'],
+      [`"vacuum into 'f'"`, '"vacuum"'],
+      ['"pragma user_version"', '"pragma version"'],
+      ['pragma_user_version", "must read"', 'pragma_version()", "not pragma_version"'],
+      ['"not authorized"', '"does not exist"'],
+      ['"no such function"', '"does not exist"'],
+      ['"incomplete input"', '"syntax error"'],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "ends a statement that never ends or creates a huge value",
+    lines: ["SQLite's other functions"],
+    edited: SQL_SUITE,
+    edits: [
+      ["zeroblob(999999999)", "repeat('x', 999999999)"],
+      ['limit: "value_bytes"', 'limit: "memory_bytes"'],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "joins topics of different formats",
+    lines: ["a record that does not fit its schema fails the statement", DUCKDB],
+    edited: SQL_SUITE,
+    edits: [
+      [
+        'orders, decode: { type: "avro", schema }',
+        'orders, decode: { type: "avro", schema, on_error: "skip" }',
+      ],
+      [
+        `const { message } = await client().refused(
+        sql(\`select value->>'order' from \${quoted(payments)}\`),
+        "invalid_sql",
+      );
+      expect(message).toContain("json_valid");
+      expect(message).toContain('"encoding":"confluent"');`,
+        `expect(await rowsOf(sql(\`select value->>'order' from \${quoted(payments)}\`))).toEqual([[7], [null]]);`,
+      ],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "compares keys and values with numbers, also in joins",
+    lines: [NO_COMMON_TYPE],
+    edited: SQL_SUITE,
+    edits: [["u.key = o.value->>'user'", "u.key = (o.value->>'user')::varchar"]],
+  },
+  {
+    file: NODE_REST,
+    test: "compares Avro decimals as numbers",
+    lines: [DUCKDB, "an object, a list, `->` or `json_object` in a reply"],
+    edited: SQL_SUITE,
+    edits: [
+      ["value->'price' from t", "arg_max(value->'price', price) from t"],
+      ['250.1, "250.10"', "250.1, 250.1"],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "keeps integers beyond 2^63 exact, and warns of what rounds them",
+    lines: ["`stats.warnings` is gone"],
+    edited: SQL_SUITE,
+    edits: [
+      ['toEqual([\n        expect.stringContaining("arithmetic"),\n      ])', "toBeUndefined()"],
+      ['toEqual([expect.stringContaining("use ->")])', "toBeUndefined()"],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "counts, orders, compares and returns integers beyond 2^63 exactly",
+    lines: [DUCKDB],
+    edited: SQL_SUITE,
+    edits: [
+      ['        "1.5",\n', ""],
+      ['        "1e+30",\n', ""],
+      ["340282366920938463463374607431768211454", `${"9".repeat(37)}8`],
+      ["340282366920938463463374607431768211455", "9".repeat(38)],
+      ['toContain("A value is not JSON")', 'toEndWith("[null]")'],
+      [
+        'toContain("No record has this field")',
+        "toMatch(/No record that was read has|Cannot extract field/)",
+      ],
+      ['toContain("include id")', 'toContain("are id")'],
+    ],
+  },
+  {
+    file: NODE_REST,
+    test: "gives named parameters their values in the order of their first use",
+    lines: ["`?` and `:name` in one statement"],
+    edited: SQL_SUITE,
+    edits: [["select :a, ?, ':x''?', @a, :a, ?2, $b", "select :a, :b, ':x''?', :c, :a, :b, $d"]],
   },
 ];
 

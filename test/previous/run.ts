@@ -1,5 +1,6 @@
 // `npm run test:previous`: takes the last release of test/releases.txt from the history, and runs its contract tests and the
 // tests of its client against the built binary. Every test that fails must be listed in `differences.ts`.
+// `npm run test:previous -- WORD…` runs only the files whose paths contain one of the words.
 
 import { readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -89,12 +90,16 @@ try {
     DIFFERENCES.filter(({ file }) => !files.includes(file)),
     changelog,
   );
-  for (const file of files) complaints.push(...(await check(file, changelog)));
+  const words = process.argv.slice(2);
+  const chosen = files.filter(
+    (file) => words.length === 0 || words.some((word) => file.includes(word)),
+  );
+  for (const file of chosen) complaints.push(...(await check(file, changelog)));
   for (const complaint of complaints) console.log(complaint);
   console.log(
-    `${release.version}: ${files.length} files, ${DIFFERENCES.length} accepted differences, ${complaints.length} faults`,
+    `${release.version}: ${chosen.length} files, ${DIFFERENCES.length} accepted differences, ${complaints.length} faults`,
   );
-  process.exitCode = complaints.length === 0 && files.length > 0 ? 0 : 1;
+  process.exitCode = complaints.length === 0 && chosen.length > 0 ? 0 : 1;
 } finally {
   clean();
 }

@@ -31,6 +31,7 @@ const ODD_KEYS = [
   "0",
   "[0]",
   "a\nb",
+  "*",
   "?",
   "__proto__",
   "Upper",
@@ -69,7 +70,13 @@ const DOUBLES = [
   "3",
 ];
 /** No two of these have a common type. */
-const STRANGERS = ['"n/a"', "true", "1.5", '{"":1.10,"k":[null]}', "[1,2]"];
+const STRANGERS = [
+  '"n/a"',
+  "true",
+  "12345678901234567890.123456789",
+  '{"":1.10,"k":[null]}',
+  "[1,2]",
+];
 const NULL: Drawn = { json: "null", cell: null };
 
 const asIs = (json: string): Drawn => ({ json, cell: parseDigits(json) });
@@ -131,6 +138,7 @@ export class FieldDrawer {
     const [first, ...others] = this.#shuffled(STRANGERS.slice(0, 3)).map(asIs);
     return [
       startingWith([first as Drawn, ...others], () => asIs(this.pick(STRANGERS))),
+      startingWith([asIs(`0.${"123456789".repeat(5)}`)], () => asIs(this.#number(60, 60))),
       startingWith([asIs("9007199254740993"), asIs("1e-7")], () => asIs(`${this.#double()}`)),
     ];
   }

@@ -4,7 +4,9 @@
 import { generatedTokenHint } from "../../base/config/mod.ts";
 import type { ErrorCode, Refusal } from "../../base/model/errors.ts";
 import { looksExpired, tokenOf } from "../serving/mod.ts";
-import { targetOf } from "./target.ts";
+import { FORWARDED_BY } from "./forward/heads.ts";
+import { statusReply } from "./ingest/otlp/replies.ts";
+import { isIngest, isOtlp, targetOf } from "./target.ts";
 
 /** The HTTP status, default message and documentation link of an error code. */
 export interface ErrorSpec {
@@ -29,6 +31,7 @@ const TABLE: Readonly<
   invalid_parameter: spec(400, "Parameter is invalid"),
   invalid_schema: spec(400, "Schema is invalid"),
   invalid_sql: spec(400, "SQL statement is invalid"),
+  invalid_otlp: spec(400, "Request body is no export of OTLP"),
   invalid_cursor: spec(400, "Cursor is invalid"),
   unknown_field: spec(400, "Field is in no record"),
   no_valid_messages: spec(400, "Request body has no messages: every line is empty"),
@@ -57,6 +60,8 @@ const TABLE: Readonly<
   offset_out_of_range: spec(410, "Offset was removed by retention"),
   payload_too_large: spec(413, "Request is too large"),
   unsupported_encoding: spec(415, "Content-Encoding is not known"),
+  unsupported_media_type: spec(415, "Content-Type is not supported"),
+  nothing_stored: spec(422, "No event of the request can be stored"),
   idempotency_key_reused: spec(422, "Idempotency key was used for another request"),
   limit_exceeded: spec(422, "Request exceeds a limit"),
   event_time_ahead: spec(422, "Event time is too far ahead"),
@@ -119,7 +124,8 @@ export class ErrorReplies {
    * @param request The refused request: a redirect points to the same path on the leader.
    */
   reply(refusal: Refusal, request?: Request, headers?: Readonly<Record<string, string>>): Response {
-    const { status, docs } = ERRORS[refusal.code];
+    const { docs } = ERRORS[refusal.code];
+    const status = statusOf(refusal, request);
     if (request !== undefined) this.onRefused(request, refusal);
     const isExpired =
       refusal.code === "unauthorized" &&
@@ -146,9 +152,14 @@ export class ErrorReplies {
         `${leaderUrl}${request === undefined ? "/" : targetOf(request.url)}`,
       );
     }
+    const all = { ...headersOf(status, refusal), ...headers };
+    // A follower must recognise that its leader is none.
+    const isForFollower = refusal.code === "not_leader" && request?.headers.has(FORWARDED_BY);
+    if (request !== undefined && isOtlp(request.url) && !isForFollower)
+      return statusReply(request, status, `${refusal.code}: ${body.message}`, all);
     return new Response(`${JSON.stringify(body)}\n`, {
       status,
-      headers: { "content-type": "application/json", ...headersOf(status, refusal), ...headers },
+      headers: { "content-type": "application/json", ...all },
     });
   }
 
@@ -163,6 +174,14 @@ export class ErrorReplies {
       },
     });
   }
+}
+
+/** The statuses after which every sender at ingest tries again: OTLP allows no other. */
+const RETRIED = [502, 503, 504];
+
+function statusOf({ code }: Refusal, request: Request | undefined): number {
+  const { status } = ERRORS[code];
+  return status >= 500 && !RETRIED.includes(status) && isIngest(request?.url ?? "") ? 503 : status;
 }
 
 const LEADER_UNKNOWN: Refusal = {

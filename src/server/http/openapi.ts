@@ -56,7 +56,7 @@ class NamedSchemas {
     for (const [name, schema] of Object.entries(PARTS)) add(name, schema as v.GenericSchema);
     for (const { id, body, reply } of routes) {
       const name = id.charAt(0).toUpperCase() + id.slice(1);
-      if (body !== undefined && body !== "bytes") add(`${name}Request`, body);
+      if (typeof body === "object") add(`${name}Request`, body);
       if (typeof reply !== "string") add(`${name}Reply`, reply);
     }
   }
@@ -133,17 +133,19 @@ function parametersOf(
  * and generated clients send objects as JSON.
  */
 const ANY_BYTES = {
-  "application/json": { schema: {}, example: ORDER },
   "text/plain": { schema: { type: "string" } },
   "application/octet-stream": { schema: { type: "string", format: "binary" } },
 };
 
+const PROTOBUF = { "application/x-protobuf": ANY_BYTES["application/octet-stream"] };
+
 function requestBodyOf({ id, body }: RouteDoc, schemas: NamedSchemas): object {
   if (body === undefined) return {};
   const { [id]: example } = BODY_EXAMPLES;
+  const others = body === "otlp" ? PROTOBUF : ANY_BYTES;
   const content =
-    body === "bytes"
-      ? { ...ANY_BYTES, ...(example && { "application/json": { schema: {}, example } }) }
+    typeof body === "string"
+      ? { "application/json": { schema: {}, example: example ?? ORDER }, ...others }
       : { "application/json": { schema: schemas.of(body), ...(example && { example }) } };
   return { requestBody: { required: true, content } };
 }
@@ -169,6 +171,20 @@ const CONTENT_ENCODING: HeaderDoc = {
 };
 
 /** Describes a route as an OpenAPI operation: the `detail` object that Elysia's OpenAPI plugin reads. */
+const OTLP_STATUS = {
+  description: "The `Status` of OTLP. An exporter repeats the request after 429, 502, 503 and 504.",
+  content: {
+    "application/json": {
+      schema: {
+        type: "object",
+        required: ["code", "message"],
+        properties: { code: { type: "integer" }, message: { type: "string" } },
+      },
+    },
+    ...PROTOBUF,
+  },
+};
+
 function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknown> {
   const others = Object.entries(route.otherReplies ?? {}).map(([status, schema]) => [
     status,
@@ -198,6 +214,7 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
       ...(route.access !== "open" && { "401": { $ref: "#/components/responses/Unauthorized" } }),
       "4XX": { $ref: "#/components/responses/Refused" },
       "5XX": { $ref: "#/components/responses/Failed" },
+      ...(route.body === "otlp" && { "401": OTLP_STATUS, "4XX": OTLP_STATUS, "5XX": OTLP_STATUS }),
     },
     ...(route.access === "open" && { security: [] }),
   };

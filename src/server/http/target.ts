@@ -16,7 +16,10 @@ export function pathOf(url: string): string {
   return query < 0 ? target : target.slice(0, query);
 }
 
-const INGEST = /^[^?]*\/broker\/topics\/[^/?]+\/ingest\/?(\?|$)/;
+const INGEST = /^[^?]*\/broker\/topics\/[^/?]+\/ingest(\/v1\/(?:logs|traces|metrics))?\/?(?:\?|$)/;
 
 /** Whether a URL or a target is that of the ingest route, for the code that sees a request before its route does. */
 export const isIngest = (url: string): boolean => INGEST.test(url);
+
+/** Whether a URL is one of those at which ingest speaks OTLP. */
+export const isOtlp = (url: string): boolean => INGEST.exec(url)?.[1] !== undefined;

@@ -8,13 +8,12 @@
 // A value counts only if nothing but a comma or another object follows it in its last line. Otherwise its first line is
 // text, and the search goes on with the next line. Time is linear, and memory does not depend on the number of events.
 
-import { JSON_DEPTH_MAX } from "../../../base/lib/json.ts";
 import { COMMA, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "../../../base/lib/json-scanner.ts";
 import { isSpace, JsonExtent } from "./json-extent.ts";
 
 const [NEWLINE, RETURN, END_OF_FILE] = [10, 13, 26];
 const [CLOSE_OBJECT, CLOSE_LIST] = [OPEN_OBJECT + TO_CLOSE, OPEN_LIST + TO_CLOSE];
-/** Broken values may be read so many times the body's length. After that, a body is no array, and values end in their line. */
+/** Broken values may be read so many times the body's length. After that, values end in their line. */
 const REREADS_MAX = 4;
 const ITEMS_KEPT_MAX = 10_000;
 
@@ -22,26 +21,17 @@ const ITEMS_KEPT_MAX = 10_000;
 export interface Event {
   start: number;
   end: number;
-  /** Whether it is nested deeper than `JSON_DEPTH_MAX`. */
-  isTooDeep: boolean;
   /** Whether it is known to be one JSON value. */
   isJson: boolean;
 }
 
 /** An event for `placed` to fill in. */
-export const newEvent = (): Event => ({ start: 0, end: 0, isTooDeep: false, isJson: false });
+export const newEvent = (): Event => ({ start: 0, end: 0, isJson: false });
 
 /** Sets all fields of an event, and returns it. */
-export function placed(
-  event: Event,
-  start: number,
-  end: number,
-  depth: number,
-  isJson: boolean,
-): Event {
+export function placed(event: Event, start: number, end: number, isJson: boolean): Event {
   event.start = start;
   event.end = end;
-  event.isTooDeep = depth > JSON_DEPTH_MAX;
   event.isJson = isJson;
   return event;
 }
@@ -57,54 +47,29 @@ export function* eventsOf(bytes: Buffer): Events {
   yield* (yield* arrayIn(body, json)) ?? new Lines(body, json).events();
 }
 
-/**
- * Returns the items of a body that is one array. It may have broken items only if it is one line, all of which they would
- * otherwise cost, and if more of its items are objects. Only a long array is read twice, instead of being kept.
- */
+/** Returns the items of a body that is one array. Only a long array is read twice, instead of being kept. */
 function* arrayIn(body: Buffer, json: JsonExtent): Generator<undefined, Events | undefined> {
   const [open, close] = [json.afterSpace(0), beforeSpace(body, body.length) - 1];
   if (body[open] !== OPEN_LIST || body[close] !== CLOSE_LIST) return undefined;
-  const mayBreak = !body.subarray(open, close).includes(NEWLINE);
   const kept: Event[] = [];
-  let [count, objects, broken, rereadsLeft] = [0, 0, 0, REREADS_MAX * body.length];
+  let count = 0;
   for (const item of itemsOf(body, json, open, close)) {
+    if (!item.isJson) return undefined;
     if (++count <= ITEMS_KEPT_MAX) kept.push({ ...item });
-    if (item.isJson) objects += Number(body[item.start] === OPEN_OBJECT);
-    else {
-      broken += 1;
-      rereadsLeft -= Math.max(0, json.brokenAt - item.end);
-      if (!mayBreak || rereadsLeft < 0) return undefined;
-      // A list ends here, so the items before it were not those of the body.
-      const end = json.endOf(item.start, item.end);
-      if (end >= 0 && body[json.afterSpace(end)] === CLOSE_LIST) return undefined;
-    }
-    if (count % 64 === 0 || !item.isJson) yield;
+    if (count % 64 === 0) yield;
   }
-  if (broken > 0 && broken >= objects) return undefined;
   return count <= ITEMS_KEPT_MAX ? kept : itemsOf(body, json, open, close);
 }
 
-/** Yields the items between two brackets. A broken one reaches to the next object after a comma. */
+/** Yields the items between two brackets. The caller must stop at one that is no JSON. */
 function* itemsOf(body: Buffer, json: JsonExtent, open: number, close: number): Iterable<Event> {
   const event = newEvent();
   for (let at = json.afterSpace(open + 1); at < close; ) {
     const end = json.endOf(at, close);
-    let next = end < 0 ? -1 : json.afterSpace(end);
-    if (next === close || body[next] === COMMA) yield placed(event, at, end, json.depth, true);
-    else {
-      json.brokenAt = Math.max(json.brokenAt, end);
-      next = nextObject(body, json, at, close);
-      if (next > at) yield placed(event, at, beforeSpace(body, next), json.depth, false);
-    }
+    const next = end < 0 ? -1 : json.afterSpace(end);
+    yield placed(event, at, end, next === close || body[next] === COMMA);
     at = json.afterSpace(next + 1);
   }
-}
-
-/** The next comma before an object; `close` if there is none. */
-function nextObject(body: Buffer, json: JsonExtent, from: number, close: number): number {
-  for (let at = from; at < close; at++)
-    if (body[at] === COMMA && body[json.afterSpace(at + 1)] === OPEN_OBJECT) return at;
-  return close;
 }
 
 function beforeSpace(body: Buffer, from: number): number {
@@ -118,8 +83,6 @@ class Lines {
   readonly #body: Buffer;
   readonly #json: JsonExtent;
   #rereadsLeft: number;
-  /** The next `[` of the body, which may be far ahead. */
-  #nextList = -1;
 
   constructor(body: Buffer, json: JsonExtent) {
     this.#body = body;
@@ -145,22 +108,21 @@ class Lines {
       const end = body[newline - 1] === RETURN && newline < body.length ? newline - 1 : newline;
       const mayBeJson = body[start] === OPEN_OBJECT || body[start] === OPEN_LIST;
       if (!mayBeJson || (start === from && this.#isOneEvent(start, end))) {
-        yield placed(event, from, end, 0, false);
+        yield placed(event, from, end, false);
         from = newline + 1;
         continue;
       }
       const first = json.endOf(start, this.#rereadsLeft > 0 ? body.length : newline);
-      const { depth } = json;
       const last = first < 0 ? -1 : this.#afterValues(start, first, newline);
       if (last < 0) {
         this.#rereadsLeft -= Math.max(0, json.brokenAt - newline);
-        yield placed(event, from, end, depth, false);
+        yield placed(event, from, end, false);
         from = newline + 1;
         continue;
       }
-      yield placed(event, start, first, depth, true);
+      yield placed(event, start, first, true);
       for (let next = this.#afterGap(first); next < last; next = this.#afterGap(event.end))
-        yield placed(event, next, json.endOf(next, last), json.depth, true);
+        yield placed(event, next, json.endOf(next, last), true);
       from = last + 1;
     }
   }
@@ -191,23 +153,19 @@ class Lines {
 
   /**
    * Whether a line is one event, be it valid or not. The usual line needs no scan of each byte: it is enclosed
-   * in braces, no object in it follows another, it has too few brackets to be too deep, and the next line does not continue it.
+   * in braces, no object in it follows another, and the next line does not continue it.
    */
   #isOneEvent(start: number, end: number): boolean {
     const body = this.#body;
     if (body[start] !== OPEN_OBJECT || body[end - 1] !== CLOSE_OBJECT) return false;
     const next = body[this.#json.afterSpace(end)];
     if (next === COMMA || next === CLOSE_OBJECT || next === CLOSE_LIST) return false;
-    let brackets = 1;
     for (let at = this.#find(OPEN_OBJECT, start + 1); at < end; ) {
       let before = at - 1;
       while (body[before] === COMMA || isSpace(body[before])) before -= 1;
-      if (body[before] === CLOSE_OBJECT || ++brackets > JSON_DEPTH_MAX) return false;
+      if (body[before] === CLOSE_OBJECT) return false;
       at = this.#find(OPEN_OBJECT, at + 1);
     }
-    if (this.#nextList < start) this.#nextList = this.#find(OPEN_LIST, start);
-    for (; this.#nextList < end; this.#nextList = this.#find(OPEN_LIST, this.#nextList + 1))
-      if (++brackets > JSON_DEPTH_MAX) return false;
     return true;
   }
 

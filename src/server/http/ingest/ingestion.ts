@@ -9,24 +9,26 @@ import { traitsOf } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { TopicView } from "../../../engine/broker/mod.ts";
 import { counted } from "../../monitor/mod.ts";
-import { LARGE_BYTES, SLIGHT_BYTES, valueBytesMaxOf } from "../../serving/mod.ts";
+import { LARGE_BYTES, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { JSON_HEADERS, writeReply } from "../reply/replies.ts";
 import { warningsMember } from "../reply/warnings.ts";
 import type { HttpServices } from "../services.ts";
-import { otlpReply } from "./forms.ts";
+import { exportReply } from "./otlp/replies.ts";
 import type { PartWrites, Stored } from "./part-writes.ts";
 import { type Part, partsOf, type Rules, type Source } from "./parts.ts";
 
 /** The most bytes of a part with several events. Other requests get their turn between two parts. */
 const PART_BYTES_MAX = 4 << 20;
-/** The key and headers are stored with each event. All that may be so many times the largest body. */
-const GROWTH_MAX = 16;
+/** A key, headers or a resource are stored with each event. All that may be so many times the largest body. */
+export const GROWTH_MAX = 16;
 const NO_VALUE = traitsOf(true, false, -1);
 
 /** An ingest request whose body has arrived. */
 export interface Ingest extends Source {
   readonly scope: Scope;
   readonly request: Request;
+  /** Who has sent it, for the operator. */
+  readonly sender: string;
   /** -1: not given. */
   readonly partition: number;
   readonly idempotencyKey: Uint8Array | undefined;
@@ -50,26 +52,27 @@ export function rulesOf(
       name,
       settings: { ...settings, batchBytesMax: Math.min(settings.batchBytesMax, keptMax - 16) },
     },
-    valueBytesMax: valueBytesMaxOf(config, topic),
+    valueBytesMax: config.messageBytesMax,
     partBytesMax: Math.min(PART_BYTES_MAX, config.bodyBytesMax, keptMax),
   };
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+/** Lets other requests run. */
+export const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** Reads on to the next part of a body, or to a pause. For a large body that is a step at the memory gate. */
 function nextOf(
   { memoryGate }: HttpServices,
-  { body, scope }: Ingest,
+  { bytes, scope }: Ingest,
   parts: ReturnType<typeof partsOf>,
 ): Result<Part | undefined, Refusal> | Promise<Result<Part | undefined, Refusal>> {
   const next = () => succeed(parts.next().value);
-  return body.length > LARGE_BYTES ? memoryGate.run("ingest", scope, SLIGHT_BYTES, next) : next();
+  return bytes > LARGE_BYTES ? memoryGate.run("ingest", scope, SLIGHT_BYTES, next) : next();
 }
 
 /** Whether `check` could refuse a request. Each event takes at least two bytes of the body. */
 export const needsCheck = (ingest: Ingest, bodyBytesMax: number): boolean =>
-  ingest.failsOnError || (ingest.body.length / 2) * sharedBytes(ingest) > GROWTH_MAX * bodyBytesMax;
+  ingest.failsOnError || (ingest.bytes / 2) * sharedBytes(ingest) > GROWTH_MAX * bodyBytesMax;
 
 const sharedBytes = ({ key, headers }: Source): number =>
   (key?.length ?? 0) + (headers?.length ?? 0);
@@ -148,7 +151,7 @@ export class Ingestion {
       if (request.signal.aborted)
         return fail(this.#cutShort(refuse("timeout", "The client has left")));
     }
-    return succeed(this.#reply(more));
+    return this.#reply(more);
   }
 
   async #store(topic: TopicView, part: Part, number: number): Promise<Result<Stored, Refusal>> {
@@ -166,8 +169,8 @@ export class Ingestion {
 
   #submit(waiter: number, topic: TopicView, part: Part, number: number): Refusal | undefined {
     const { broker } = this.#services;
-    const { body, headers, key, keyField, partition, ack } = this.#ingest;
-    const { ranges, count } = part;
+    const { headers, key, keyField, partition, ack } = this.#ingest;
+    const { body, ranges, count } = part;
     // After a re-sync the id may be that of another topic.
     if (broker.topic(topic.name)?.id !== topic.id) return refuse("topic_not_found");
     const common = { topicId: topic.id, idempotencyKey: this.#keyOf(number), ack };
@@ -208,29 +211,36 @@ export class Ingestion {
     return refuse("timeout", message, { outcome: "unknown" });
   }
 
-  #reply(more: string): Response {
-    const { items, keyField } = this.#ingest;
+  #reply(more: string): Result<Response, Refusal> {
+    const { items, keyField, request, sender, signal } = this.#ingest;
     const { count, skipped, withoutKey, withoutList } = this.#sums;
     const { fields, message } = this.#refusal ?? {};
     const leftOut = `${counted(skipped, "event")} left out, first number ${fields?.["event"]}: ${message}`;
     const stored = this.#stored;
     // Also for a repeat: the first attempt may have timed out before it came here.
     if (skipped > 0)
-      this.#services.refusals.skipped(this.#rules.topic.name, skipped, message ?? "");
-    const warnings = warningsMember([
+      this.#services.refusals.skipped(
+        this.#rules.topic.name,
+        skipped,
+        `From ${sender}: ${message}`,
+      );
+    if (skipped > 0 && count === 0) return fail(refuse("nothing_stored", leftOut, { skipped }));
+    const warnings = [
       ...(skipped > 0 ? [leftOut] : []),
       ...(withoutList > 0
         ? [`${counted(withoutList, "value")} without the list ${items}, each taken as one event`]
         : []),
       ...(withoutKey > 0 ? [`${counted(withoutKey, "event")} without the field ${keyField}`] : []),
-    ]);
-    if (this.#ingest.isOtlp) return otlpReply(skipped > 0 ? leftOut : undefined);
+    ];
+    if (signal !== undefined)
+      return succeed(exportReply(request, signal, skipped, warnings.join(". ")));
     const counts = `"count":${count},"skipped":${skipped}`;
+    const rest = warningsMember(warnings);
     if (stored === undefined)
-      return new Response(`{"ok":true,${counts}${warnings}}\n`, JSON_HEADERS);
+      return succeed(new Response(`{"ok":true,${counts}${rest}}\n`, JSON_HEADERS));
     const { firstOffset, partition, raftIndex, synced, duplicate } = stored;
     const place =
       keyField === undefined ? `,"partition":${partition},"first_offset":${firstOffset}` : "";
-    return writeReply(counts + place, raftIndex, synced, duplicate, more + warnings);
+    return succeed(writeReply(counts + place, raftIndex, synced, duplicate, more + rest));
   }
 }

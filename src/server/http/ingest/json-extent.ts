@@ -24,8 +24,8 @@ const ONES = 0x01_01_01_01;
 const IS_DIGIT = bytesIn("0123456789");
 const WORDS = ["true", "false", "null"].map((word) => Buffer.from(word));
 
-/** The opening bracket of each level. A deeper value counts as broken, so that a body of brackets is given up at once. */
-const OPENED = new Uint8Array(1000);
+/** The opening bracket of each level. A deeper value counts as broken, so that a body of brackets is soon given up. */
+const OPENED = new Uint8Array(1 << 20);
 
 /** The bytes that have been read on this thread. A caller pauses by it. */
 export const scanned = { bytes: 0 };
@@ -35,8 +35,6 @@ export const isSpace = (byte: number | undefined): boolean => IS_SPACE[byte ?? 0
 
 /** Measures the values of one text. */
 export class JsonExtent {
-  /** How deeply the last value was nested. */
-  depth = 0;
   /** Where the last value has turned out to be no JSON. */
   brokenAt = 0;
   readonly #bytes: Buffer;
@@ -62,7 +60,6 @@ export class JsonExtent {
   endOf(start: number, limit: number, isInObject = false): number {
     const bytes = this.#bytes;
     let [at, level, objects] = [start, 0, Number(isInObject)];
-    this.depth = 0;
     this.brokenAt = start;
     while (at < limit) {
       const first = bytes[at] as number;
@@ -70,7 +67,6 @@ export class JsonExtent {
       if (first === OPEN_OBJECT || first === OPEN_LIST) {
         if (level === OPENED.length) break;
         OPENED[level++] = first;
-        if (level > this.depth) this.depth = level;
         objects += Number(first === OPEN_OBJECT);
         at += 1;
         needsComma = false;

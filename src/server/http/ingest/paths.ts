@@ -112,13 +112,13 @@ export class Paths {
     if (!isItems || body[start] !== OPEN_LIST) {
       const end = json.endOf(start, body.length, true);
       if (isItems) this.#hasList ||= this.#isNull(start);
-      else yield placed(event, start, end, 0, true);
+      else yield placed(event, start, end, true);
       return end;
     }
     this.#hasList = true;
     let at = json.afterSpace(start + 1);
     for (; body[at] !== OPEN_LIST + TO_CLOSE; at = this.#afterComma(event.end))
-      yield placed(event, at, json.endOf(at, body.length, true), json.depth, true);
+      yield placed(event, at, json.endOf(at, body.length, true), true);
     return at + 1;
   }
 

@@ -23,6 +23,8 @@ const EVENTS = [
   { level: "info", message: "started" },
   { level: "warn", message: "disk is slow" },
 ];
+const resource = { attributes: [{ key: "service.name", value: { stringValue: "shop" } }] };
+const timeUnixNano = "1767225600000000000";
 const ORDERS = { topic: "orders", limit: "all" };
 
 /** Example request bodies by OpenAPI operation id. */
@@ -66,6 +68,48 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   produceBatch: { records: [{ key: "16", value: { order_id: 16, amount: 5 } }] },
   ingest: EVENTS,
   ingestByPut: EVENTS,
+  ingestLogs: {
+    resourceLogs: [
+      {
+        resource,
+        scopeLogs: [
+          {
+            logRecords: [{ timeUnixNano, severityText: "INFO", body: { stringValue: "started" } }],
+          },
+        ],
+      },
+    ],
+  },
+  ingestTraces: {
+    resourceSpans: [
+      {
+        resource,
+        scopeSpans: [
+          {
+            spans: [
+              {
+                traceId: "0af7651916cd43dd8448eb211c80319c",
+                spanId: "b7ad6b7169203331",
+                name: "pay",
+                startTimeUnixNano: timeUnixNano,
+                endTimeUnixNano: "1767225600250000000",
+              },
+            ],
+          },
+        ],
+      },
+    ],
+  },
+  ingestMetrics: {
+    resourceMetrics: [
+      {
+        resource,
+        scopeMetrics: [
+          { metrics: [{ name: "carts", gauge: { dataPoints: [{ timeUnixNano, asInt: "3" }] } }] },
+        ],
+      },
+    ],
+  },
   transact: {
     expect: [{ kv: "jobs/17", cas: 0 }],
     produce: [{ topic: "orders", partition: 0, key: "17", value: { ...ORDER, id: 17 } }],

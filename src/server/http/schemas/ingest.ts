@@ -30,6 +30,23 @@ export const IngestQuery = v.object({
   ),
 });
 
+/** URL parameters of an export of OTLP. */
+export const ExportQuery = v.omit(IngestQuery, ["items"]);
+
+const rejected = v.optional(v.pipe(v.string(), v.description("How many were left out.")));
+
+/** The JSON reply to an export of OTLP. It is empty if all is stored. */
+export const ExportReply = v.strictObject({
+  partialSuccess: v.optional(
+    v.strictObject({
+      rejectedLogRecords: rejected,
+      rejectedSpans: rejected,
+      rejectedDataPoints: rejected,
+      errorMessage: v.string(),
+    }),
+  ),
+});
+
 const { entries } = ProduceBatchReply;
 
 /** Reply to an ingest request. Without a stored event it has only the counts. */

@@ -1,0 +1,75 @@
+// Expands the body of an export into records, within the limits of memory and beside the node's other work.
+
+import { fail, type Result, succeed } from "../../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../../base/model/errors.ts";
+import { LARGE_BYTES } from "../../../serving/mod.ts";
+import type { HttpServices } from "../../services.ts";
+import { GROWTH_MAX, type Ingest, turn } from "../ingestion.ts";
+import { Expansion, TooLarge } from "./expansion.ts";
+import type { Signal } from "./messages.ts";
+import { isProtobuf } from "./replies.ts";
+import { BinaryWire, JsonWire } from "./wires.ts";
+
+/** The records' own members may take so many times the largest body. */
+const HELD_MAX = 4;
+/** The text of a body that is being put together, and its bytes. */
+const BODY_BYTES = 6 << 20;
+
+/** Reads an export. @param reserve Counts more memory for the request, unless there is no room. */
+export async function expand(
+  { config, memoryGate }: HttpServices,
+  { request, scope }: Pick<Ingest, "request" | "scope">,
+  signal: Signal,
+  body: Buffer,
+  reserve: (bytes: number) => Refusal | undefined,
+): Promise<Result<Pick<Ingest, "bodies" | "bytes">, Refusal>> {
+  const { bodyBytesMax } = config;
+  const wire =
+    isProtobuf(request.headers) || body.length === 0 ? new BinaryWire(body) : new JsonWire(body);
+  const expansion = new Expansion(wire, signal);
+  const read = async (): Promise<Result<undefined, Refusal>> => {
+    let reserved = 0;
+    for (const steps = expansion.read(); ; await turn()) {
+      const done = stepOf(steps, signal, wire.at);
+      if (!done.ok) return done;
+      if (expansion.heldBytes > HELD_MAX * bodyBytesMax)
+        return fail(beyond("The records", HELD_MAX));
+      const tight = reserve(expansion.heldBytes - reserved);
+      reserved = expansion.heldBytes;
+      if (tight !== undefined) return fail(tight);
+      if (done.value) return succeed(undefined);
+    }
+  };
+  const outcome = await (body.length > LARGE_BYTES
+    ? memoryGate.run("otlp", scope, 2 * body.length, read)
+    : read());
+  if (!outcome.ok) return outcome;
+  // Unknown fields must be ignored. If there is nothing else, the body is something other than this signal.
+  if (expansion.count === 0 && expansion.hasUnknown)
+    return fail(refuse("invalid_otlp", `Body has unknown fields, and no ${signal}`));
+  const { total, longest } = expansion.measure();
+  if (longest > bodyBytesMax) return fail(beyond("One record", 1));
+  if (total > GROWTH_MAX * bodyBytesMax)
+    return fail(beyond("The records with their resources", GROWTH_MAX));
+  const tight = reserve(Math.min(total, BODY_BYTES));
+  return tight === undefined
+    ? succeed({ bodies: () => expansion.bodies(), bytes: total })
+    : fail(tight);
+}
+
+/** Returns whether the request is read to its end. */
+function stepOf(steps: Iterator<undefined>, signal: Signal, at: number): Result<boolean, Refusal> {
+  try {
+    return succeed(steps.next().done === true);
+  } catch (error) {
+    if (error instanceof TooLarge) return fail(refuse("payload_too_large", error.message));
+    const message = `Body is no export of ${signal} after byte ${at}: ${(error as Error).message}`;
+    return fail(refuse("invalid_otlp", message));
+  }
+}
+
+const beyond = (subject: string, times: number): Refusal =>
+  refuse(
+    "payload_too_large",
+    `${subject} would take more than ${times > 1 ? `${times} times ` : ""}RF_BODY_BYTES_MAX as JSON: send smaller batches`,
+  );

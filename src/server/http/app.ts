@@ -142,6 +142,7 @@ function answerLeftOver(
   if (places.length === 0) {
     return services.errors.reply(
       refuse("route_not_found", `No route has the path ${pathOf(request.url).slice(0, 200)}`),
+      request,
     );
   }
   const allow = allowed(places);

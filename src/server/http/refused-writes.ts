@@ -7,7 +7,10 @@ import { foreignRefusal } from "./host-check.ts";
 import { decodePathText } from "./schemas/parameters.ts";
 import type { WriteServices } from "./services.ts";
 
-const WRITE_URL = /^[^?]*?\/broker\/topics\/([^/?]+)\/(?:produce(?:-\w+)?|ingest)\/?(?:\?|$)/;
+const WRITE_URL =
+  /^[^?]*?\/broker\/topics\/([^/?]+)\/(?:produce(?:-\w+)?|ingest(?:\/v1\/\w+)?)\/?(?:\?|$)/;
+/** A sender with a wrong path or method below a topic has most likely meant to write. */
+const BELOW_TOPIC_URL = /^[^?]*?\/broker\/topics\/([^/?]+)\/[^?]/;
 
 /** The records of requests that name their topics in the body. */
 const recordsOf = new WeakMap<Request, readonly { readonly topic: string }[]>();
@@ -28,7 +31,8 @@ export function refusedWritesOf(
 ): readonly RefusedWrites[] {
   const { status, message: usual } = ERRORS[code];
   if (status === 409 || (request.method !== "POST" && request.method !== "PUT")) return [];
-  const named = WRITE_URL.exec(request.url)?.[1];
+  const hasRoute = code !== "route_not_found" && code !== "method_not_allowed";
+  const named = (hasRoute ? WRITE_URL : BELOW_TOPIC_URL).exec(request.url)?.[1];
   const records = named === undefined ? recordsOf.get(request) : [{ topic: decodePathText(named) }];
   if (records === undefined || foreignRefusal(services, request) !== undefined) return [];
   if (services.authority.grant(request.headers.get("authorization")) === undefined) return [];

@@ -253,6 +253,47 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     );
   });
 
+  test.each([
+    ["POST", "v1/logs", "404 route_not_found"],
+    ["PUT", "produce", "405 method_not_allowed"],
+    ["POST", "ingest/v1/logs/more", "404 route_not_found"],
+  ])("%s to %s below a topic counts as a refused write", async (method, path, reason) => {
+    const topic = `lost-${path.replaceAll("/", "-")}`;
+
+    for (let i = 0; i < 25; i++) {
+      await send(`/broker/topics/${topic}/${path}`, "x", {}, method);
+      await send(`/broker/topics/strange/${path}`, "x", { authorization: "Bearer no" }, method);
+    }
+
+    expect((await waitUntil("a problem", () => problemOf(topic))).message).toContain(reason);
+    expect(await problemOf("strange")).toBeUndefined();
+  });
+
+  test("a tail with an end takes every kind of start", async () => {
+    await createTopic(node.url, "starts", 1);
+    await ingest("starts", "a\nb");
+    const betweenMs = Date.now() + 50;
+    await waitUntil("a later time", () => Date.now() > betweenMs + 50);
+    await ingest("starts", "c");
+    const read = async (path, query, headers = {}) => {
+      const url = new URL(`/broker/tail/${path}?until=end&encoding=raw&${query}`, node.url);
+      return (await fetch(url, { headers: { authorization: "Bearer dev", ...headers } })).text();
+    };
+
+    for (const [path, offset, lastId] of [
+      ["starts", "offsets=0:2", "0:2"],
+      ["starts/0", "offset=2", "1"],
+    ]) {
+      expect(await read(path, "since=15m")).toBe("a\nb\nc\n");
+      expect(await read(path, `since_ms=${betweenMs}`)).toBe("c\n");
+      expect(await read(path, `since=${new Date(betweenMs).toISOString()}`)).toBe("c\n");
+      expect(await read(path, `since_ms=${betweenMs + 3_600_000}`)).toBe("");
+      expect(await read(path, offset)).toBe("c\n");
+      expect(await read(path, "since=15m", { "last-event-id": lastId })).toBe("c\n");
+      expect(await read(path, "since=15m&offset=0")).toContain("excludes offset");
+    }
+  });
+
   test("a tail with an end leaves out later records, and is cut if its topic is deleted", async () => {
     const events = lines(12_000, (i) => `${i}`.padEnd(1000));
     await createTopic(node.url, "ends", 2);

@@ -131,12 +131,9 @@ async function tail(
     : undefined;
   if (caughtUp?.ok === false) return retryLater(call.request, caughtUp);
   await services.pollScheduler.take(readerClassFor(services.broker, path.topic, path.partition));
-  const start = await startOf(
-    services,
-    call,
-    path,
-    hasEnd ? { ...query, offset: query.offset ?? -1 } : query,
-  );
+  const hasStart = (query.offset ?? query.since ?? query.since_ms) !== undefined;
+  const from = hasEnd && !hasStart ? { ...query, offset: -1 } : query;
+  const start = await startOf(services, call, path, from);
   if (!start.ok) return retryLater(call.request, start);
   if (hasEnd && start.value.topic === undefined) return fail(noTopic(path.topic));
   const crowded = services.longPolls.streamRefusalOf(call.grant.scope);

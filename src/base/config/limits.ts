@@ -52,9 +52,9 @@ export const UNVERIFIED_REQUESTS_MAX = 512;
 /** Most bytes of their bodies. */
 export const unverifiedBytes = (recordBytesMax: number): number =>
   Math.max(16 << 20, 2 * recordBytesMax);
-/** Milliseconds in which a request body must arrive: a half-sent body keeps its memory reserved. */
-export const BODY_DEADLINE_MS = 30_000;
-/** Largest body of a refused request that is read in one piece, within `READ_ON_IDLE_MS`. It fits the first window of HTTP/2. */
+/** Milliseconds for which a half-sent request body may be silent: it keeps its memory. */
+export const BODY_SILENCE_MS = 30_000;
+/** Largest request body that is read in one piece, which costs far less than a stream. It fits the first window of HTTP/2. */
 export const SMALL_BODY_BYTES_MAX = 65_535;
 /** Milliseconds for which the server reads and discards a large request body before it refuses the request. */
 export const READ_ON_MS = 10_000;
@@ -293,7 +293,7 @@ assert(
   STREAM_TIME_MS_MAX < CONNECTION_IDLE_S * 1000,
   "A query must end before its connection is idle",
 );
-assert(BODY_DEADLINE_MS % ALARM_TICK_MS === 0, "Deadlines must be whole ticks");
+assert(BODY_SILENCE_MS % ALARM_TICK_MS === 0, "Deadlines must be whole ticks");
 assert(
   RECORD_HEADERS_BYTES_MAX + KEY_BYTES_MAX < ENTRY_OVERHEAD_BYTES_MAX,
   "The overhead of an entry must cover one record's key and headers",

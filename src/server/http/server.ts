@@ -20,8 +20,10 @@ import { LoopTrace } from "../../base/lib/loop-trace.ts";
 import { type Every, ownTimer } from "../../base/lib/periodic.ts";
 import type { HttpWay } from "../../base/model/cluster.ts";
 import type { NodeListener, Serving, TopicTraffic } from "../serving/mod.ts";
-import { accountOf } from "./access.ts";
+import { accountOf, grantOf } from "./access.ts";
 import { createApp } from "./app.ts";
+import { Arrivals } from "./body/arrivals.ts";
+import type { BodyServices } from "./body/read-body.ts";
 import { ConnectionLimit, type ListenerPort } from "./connection-limit.ts";
 import type { App } from "./elysia-app.ts";
 import { ErrorReplies } from "./errors.ts";
@@ -57,10 +59,7 @@ const NO_WAYS = { forwarder: undefined, rerouter: undefined };
 /** Creates what brings the requests of a cluster member to the leader. */
 function waysToLeader(
   serving: Serving,
-  deps: Pick<
-    HttpServices,
-    "admission" | "memoryGate" | "alarms" | "errors" | "logger" | "sendContinue"
-  > & {
+  deps: Pick<HttpServices, keyof BodyServices | "errors" | "logger"> & {
     readonly wayTo: HttpOptions["wayTo"];
   },
 ): Pick<HttpServices, "forwarder" | "rerouter"> {
@@ -135,7 +134,14 @@ export class HttpServer implements NodeListener {
         config.tls === undefined ? this.#first?.requestIP(asReceived(request)) : undefined;
       if (client) this.#listener?.sendContinue(client.address, client.port);
     };
-    const forwarding = { admission, memoryGate, alarms, errors, logger, sendContinue };
+    const arrivals = new Arrivals({
+      config,
+      admission,
+      alarms,
+      keepAlive: (request) => this.#first?.timeout(asReceived(request), limits.CONNECTION_IDLE_S),
+      hasValidToken: (request) => grantOf(serving, request) !== undefined,
+    });
+    const forwarding = { admission, memoryGate, alarms, arrivals, errors, logger, sendContinue };
     this.#services = {
       ...serving,
       ...options,
@@ -369,6 +375,7 @@ export class HttpServer implements NodeListener {
   async stop(isForced: boolean): Promise<void> {
     if (this.#server !== undefined) this.#stopping = [...new Set([this.#server, ...this.#former])];
     this.#server = undefined;
+    this.#services.arrivals.isStopping = true;
     this.#endChecks();
     await Promise.all([stopServers(this.#stopping, isForced), this.#threads?.stop(isForced)]);
   }

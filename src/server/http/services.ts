@@ -26,6 +26,7 @@ export type WriteServices = Pick<
   | "logger"
   | "alarms"
   | "admission"
+  | "arrivals"
   | "memoryGate"
   | "authority"
   | "audit"

@@ -6,12 +6,13 @@
 
 import { type Config, limits } from "../../base/config/mod.ts";
 import { assert } from "../../base/lib/assert.ts";
-import { type Refusal, refuse } from "../../base/model/errors.ts";
+import type { Refusal } from "../../base/model/errors.ts";
 import { type Ack, isRepeat, SYNCED } from "../../base/model/produce.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import { RESERVED_PART, type Shares } from "../../base/model/shares.ts";
 import type { Account, Alarms, Completions, TopicTraffic, WriteOwner } from "../serving/mod.ts";
 import { Budget, notConfirmed, overloaded, WAITER_BITS } from "../serving/mod.ts";
+import { BODY_SILENT } from "./body/arrivals.ts";
 import type { ErrorReplies } from "./errors.ts";
 import { type ReplyMaker, singleReply } from "./reply/replies.ts";
 import { warningsMember } from "./reply/warnings.ts";
@@ -425,11 +426,7 @@ export class Waiters implements WriteOwner {
       return;
     }
     // A write that times out before it reaches the broker was not stored. Keep its table slot: the code that reads the request body still uses it.
-    const refusal = this.#isTaken[slot]
-      ? notConfirmed()
-      : refuse("timeout", `Request body did not arrive within ${limits.BODY_DEADLINE_MS} ms`, {
-          outcome: "not_written",
-        });
+    const refusal = this.#isTaken[slot] ? notConfirmed() : BODY_SILENT;
     this.#answer(slot, this.#errors.reply(refusal, this.#requests[slot]));
   }
 }

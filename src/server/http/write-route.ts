@@ -3,7 +3,7 @@
 // the body. This is part of the hot path: it reads a few headers, the URL and the body, and
 // allocates little besides the promise of the reply.
 //
-// 1. `serve` checks the token, the leader and the declared length, and reserves the memory, all
+// 1. `serve` checks the token, the leader and the declared length and the room for it, all
 //    before it asks for the body. The reply's promise belongs to the slot in `Waiters`.
 // 2. When the body has arrived and is decompressed, a large one waits for the memory gate.
 // 3. `#handle` checks the leader again, which may have changed meanwhile, and calls the handler.
@@ -19,9 +19,11 @@ import { type Grant, LARGE_BYTES, tooLarge } from "../serving/mod.ts";
 import { accessRefusal, verifying } from "./access.ts";
 import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
 import {
+  admitBody,
   askForBody,
   bodyCutOff,
   declaredLength,
+  isSmall,
   readPieces,
   unpackBody,
 } from "./body/read-body.ts";
@@ -116,13 +118,11 @@ class Writes {
     const encoding = headers.get("content-encoding");
     const packing = encoding === null ? undefined : packingOf(encoding);
     if (packing?.ok === false) return this.#refuse(packing.error, request, startedNs);
-    // The size of a compressed request body is known only after decompression.
-    const declared = packing?.value === undefined ? length : -1;
+    const isWhole = isSmall(length, packing?.value);
     const account = admission.of(grant.scope);
     const crowded = waiters.refusalOf(account.scope);
     if (crowded !== undefined) return this.#refuse(crowded, request, startedNs);
-    const reserved = Math.max(declared, 0);
-    const tight = account.admit(reserved);
+    const tight = admitBody(account, length, isWhole);
     if (tight !== undefined) return this.#refuse(tight, request, startedNs);
     askForBody(this.#services, request);
     const slot = waiters.open(
@@ -130,12 +130,12 @@ class Writes {
       this.#stats,
       startedNs,
       account,
-      reserved,
-      limits.BODY_DEADLINE_MS,
+      isWhole ? length : 0,
+      limits.BODY_SILENCE_MS,
     );
     const reply = waiters.reply(slot);
     const gone = (error: unknown): void => this.#gone(slot, error);
-    if (declared < 0) this.#readUndeclared(slot, request, params, grant, packing?.value);
+    if (!isWhole) this.#readPieces(slot, request, params, grant, packing?.value);
     else request.bytes().then((body) => this.#arrived(slot, request, params, grant, body), gone);
     return reply;
   }
@@ -175,7 +175,7 @@ class Writes {
     return this.#handler.bodyBytesMaxOf?.(params) ?? this.#handler.bodyBytesMax;
   }
 
-  #readUndeclared(
+  #readPieces(
     slot: number,
     request: Request,
     params: Params,
@@ -183,6 +183,7 @@ class Writes {
     packing: Packing | undefined,
   ): void {
     const { waiters } = this.#services;
+    waiters.suspend(slot);
     readPieces(
       this.#services,
       request,
@@ -196,6 +197,7 @@ class Writes {
           return;
         }
         waiters.hold(slot, held.value.reserved);
+        waiters.extend(slot, limits.BODY_SILENCE_MS);
         this.#arrived(slot, request, params, grant, held.value.bytes);
       },
       (error: unknown) => this.#gone(slot, error),

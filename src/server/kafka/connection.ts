@@ -578,7 +578,7 @@ export class Connection implements Line {
       this.#stage === "admitted" &&
       this.#reserved !== undefined &&
       !this.#input.isWhole &&
-      stillMs > limits.BODY_DEADLINE_MS
+      stillMs > limits.BODY_SILENCE_MS
     )
       return new Dismissed("too_slow", "The rest of a request does not arrive");
     return this.#exchanges.length === 0 && stillMs > tuning.IDLE_MS

@@ -9,8 +9,9 @@ import type { SharedLimit, Shares } from "../../base/model/shares.ts";
 import { overloaded } from "./budget.ts";
 import { type GateLink, LARGE_BYTES, type MemoryGate } from "./memory-gate.ts";
 
-/** The numbers of one thread: its total, then the bytes of each scope. Further scopes share the last number. */
+/** The numbers of one thread: its total, the bytes of each scope, and those of slow bodies. Further scopes share the last scope's number. */
 const ROW = 1024;
+const SLOW = ROW - 1;
 /** Scopes whose account is remembered. Signed tokens can have any number of them. */
 const ACCOUNTS_KEPT = 10_000;
 /** A body is in memory as it came, as records, and as an entry of the log. */
@@ -61,7 +62,7 @@ export class Admission {
       max: this.bytesMax,
       setting: "RF_INFLIGHT_BYTES",
       total: () => this.#sum(0),
-      parts: () => shares.scopes.slice(0, ROW - 1).map((scope, i) => [scope, this.#sum(i + 1)]),
+      parts: () => shares.scopes.slice(0, SLOW - 1).map((scope, i) => [scope, this.#sum(i + 1)]),
     });
   }
 
@@ -74,6 +75,12 @@ export class Admission {
     return BODY_COPIES * this.bytes;
   }
 
+  /** Notes how many of this thread's bytes belong to bodies that arrive slowly. Returns the sum of all threads. */
+  countSlow(bytes: number): number {
+    this.#numbers[this.#row + SLOW] = bytes;
+    return this.#sum(SLOW);
+  }
+
   /** The account for which a scope's requests count. */
   of(scope: Scope): Account {
     const { scopes } = this.#shares;
@@ -83,7 +90,7 @@ export class Admission {
   }
 
   #open(asking: Scope): Account {
-    const column = Math.min(ROW - 1, this.#scopes.indexOf(this.#shares.ownerOf(asking)) + 1);
+    const column = Math.min(SLOW - 1, this.#scopes.indexOf(this.#shares.ownerOf(asking)) + 1);
     const scope = this.#scopes[column - 1] as Scope;
     const [limit, numbers, row] = [this.#limit, this.#numbers, this.#row];
     const add = (bytes: number): void => {

@@ -34,7 +34,7 @@ const MUCH_RESERVES = 2;
 /** No step begins after this time in one pass of the event loop. */
 const PASS_MS = 10;
 /** A step waits so long at most. Once one has waited half of that, its class refuses new ones at once. */
-const WAIT_MS_MAX = limits.BODY_DEADLINE_MS;
+const WAIT_MS_MAX = limits.BODY_SILENCE_MS;
 const CLASS_WAITING_MAX = 10_000;
 /** A step without headroom waits so long for bodies and replies to go. */
 const PATIENCE_MS = 2000;

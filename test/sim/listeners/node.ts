@@ -8,6 +8,7 @@ import { fail } from "../../../src/base/lib/result.ts";
 import { refuse } from "../../../src/base/model/errors.ts";
 import { type Broker, WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
 import type { QueryProcesses } from "../../../src/query/runner/mod.ts";
+import { Arrivals } from "../../../src/server/http/body/arrivals.ts";
 import { ErrorReplies } from "../../../src/server/http/errors.ts";
 import type { Route } from "../../../src/server/http/route.ts";
 import { allRoutes } from "../../../src/server/http/routes.ts";
@@ -91,6 +92,7 @@ export class Listeners {
       forwarder: undefined,
       stats: new HttpStats(new LoopTrace()),
       waiters: new Waiters({ ...serving, errors }),
+      arrivals: new Arrivals({ ...serving, keepAlive: () => undefined, hasValidToken: () => true }),
       sendContinue: () => undefined,
       keepOpen: () => undefined,
     });

@@ -178,7 +178,8 @@ export const LISTENER_ROWS: readonly Row[] = [
     use: movesLargeRecord,
     fills: {
       async http(scene) {
-        for (let i = 0; i < 4; i++) begin(scene, `POST ${PRODUCE_B}-ndjson`, MIB);
+        // Only a small body is reserved before it arrives.
+        for (let i = 0; i < 128; i++) begin(scene, `POST ${PRODUCE_B}-ndjson`, MIB / 32);
         await untilUsed(limitOf(scene, "request_bytes"), 4 * MIB);
         const json = await expectRefused(scene, "request_bytes", "POST", PRODUCE_B, "v");
         expect(json.setting).toBe("RF_INFLIGHT_BYTES");

@@ -1,12 +1,15 @@
 // Reads request bodies within the limit for their memory.
-// A declared length is reserved before the body is read; without one, each chunk is counted when it arrives.
+// A small body with a declared length is reserved and read in one piece, so its progress is unknown. Any other is counted
+// chunk by chunk: a length that is only declared takes no memory from other requests.
 
 import { limits } from "../../../base/config/mod.ts";
+import { relieveMemory } from "../../../base/lib/collector.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Account, Admission, Alarms, MemoryGate } from "../../serving/mod.ts";
 import { LARGE_BYTES, tooLarge } from "../../serving/mod.ts";
 import { isIngest } from "../target.ts";
+import type { Arrivals } from "./arrivals.ts";
 import { type Packing, packingOf, unpack, unpackSmall } from "./packed-body.ts";
 
 const EMPTY = new Uint8Array(0);
@@ -14,12 +17,15 @@ const EMPTY = new Uint8Array(0);
 const UNPACKER_BYTES = 1_048_576;
 /** Text seldom shrinks to less than this part. */
 const USUAL_RATIO = 16;
+/** Chunks are joined up to this size, because a list of tiny ones would take many times their bytes. */
+const JOINED_BYTES_MAX = 4096;
 
 /** What reading a request body needs. */
 export interface BodyServices {
   readonly admission: Admission;
   readonly memoryGate: MemoryGate;
   readonly alarms: Alarms;
+  readonly arrivals: Arrivals;
   /** Sends `100 Continue` to the client of a request. Does nothing when the server listens with TLS. */
   readonly sendContinue: (request: Request) => void;
 }
@@ -41,12 +47,6 @@ export function askForBody(
   if (isJava && expected.toLowerCase() === "100-continue") sendContinue(request);
 }
 
-/** The refusal of a request body that did not arrive in time. Nothing of it was stored, so the client can retry safely. */
-export const bodyTooSlow = (): Refusal =>
-  refuse("timeout", `Request body did not arrive within ${limits.BODY_DEADLINE_MS} ms`, {
-    outcome: "not_written",
-  });
-
 /** The refusal of a request whose client disconnected before it had sent the whole body. */
 export const bodyCutOff = (): Refusal => refuse("invalid_parameter", "Request body ended early");
 
@@ -54,6 +54,17 @@ export const bodyCutOff = (): Refusal => refuse("invalid_parameter", "Request bo
 export function declaredLength(header: string | null): number {
   const length = header === null ? -1 : Number(header);
   return length >= 0 ? length : -1;
+}
+
+/** Whether a body is read in one piece. The size of a compressed one is known only after decompression. */
+export const isSmall = (length: number, packing: Packing | undefined): boolean =>
+  length >= 0 && length <= limits.SMALL_BODY_BYTES_MAX && packing === undefined;
+
+/** Refuses a body that has no room now, before it is read. Reserves its length only if it is read in one piece. */
+export function admitBody(account: Account, length: number, isWhole: boolean): Refusal | undefined {
+  const refusal = account.admit(Math.max(length, 0));
+  if (refusal === undefined && !isWhole) account.release(Math.max(length, 0));
+  return refusal;
 }
 
 /** A complete request body and its reserved memory, which the caller must release. */
@@ -74,6 +85,10 @@ class CountedChunks {
     this.#bytesMax = bytesMax;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Adds a chunk to the request body, or returns the reason for refusing the request. */
   readonly add = (piece: Uint8Array): Refusal | undefined => {
     const bytes = this.#bytes + piece.length;
@@ -81,7 +96,10 @@ class CountedChunks {
     const refusal = this.#account.admit(piece.length, this.#bytes);
     if (refusal !== undefined) return refusal;
     this.#bytes = bytes;
-    this.#pieces.push(piece);
+    const last = this.#pieces.at(-1);
+    if (last === undefined || last.length + piece.length > JOINED_BYTES_MAX)
+      this.#pieces.push(piece);
+    else this.#pieces[this.#pieces.length - 1] = joined([last, piece], last.length + piece.length);
     return undefined;
   };
 
@@ -98,13 +116,13 @@ class CountedChunks {
 
 /** Reads a request body in chunks and reserves memory for each. Then decompresses the body within the same limits. */
 export async function readPieces(
-  services: Pick<BodyServices, "memoryGate">,
+  services: Pick<BodyServices, "memoryGate" | "arrivals">,
   request: Request,
   account: Account,
   bytesMax: number,
   packing?: Packing,
 ): Promise<Result<BufferedBody, Refusal>> {
-  const received = await receive(request, account, bytesMax);
+  const received = await receive(services.arrivals, request, account, bytesMax);
   if (!received.ok || packing === undefined) return received;
   // Senders name their compression also when they have nothing to send.
   if (received.value.bytes.length === 0 && isIngest(request.url)) return received;
@@ -137,6 +155,7 @@ export async function unpackBody(
 }
 
 async function receive(
+  arrivals: Arrivals,
   request: Request,
   account: Account,
   bytesMax: number,
@@ -144,21 +163,30 @@ async function receive(
   if (request.body === null) return succeed({ bytes: EMPTY, reserved: 0 });
   const pieces = new CountedChunks(account, bytesMax);
   const reader = request.body.getReader();
+  let refusal: Refusal | undefined;
+  const end = (why: Refusal): void => {
+    refusal ??= why;
+    // The server discards what the client still sends, so the body uses no more memory.
+    reader.cancel().catch(() => undefined);
+  };
+  const arrival = { request, account, bytes: 0, end };
+  arrivals.watch(arrival);
   try {
-    for (;;) {
+    while (refusal === undefined) {
       const { done, value } = await reader.read();
-      if (done) return succeed(pieces.held());
-      const refusal = pieces.add(value);
-      if (refusal === undefined) continue;
-      pieces.drop();
-      // Cancel the request body: the server discards what the client still sends, so the body uses no more memory.
-      reader.cancel().catch(() => undefined);
-      return fail(refusal);
+      if (done) break;
+      const tight = pieces.add(value);
+      if (tight !== undefined) end(tight);
+      arrival.bytes = pieces.bytes;
+      if (pieces.bytes > LARGE_BYTES) relieveMemory();
     }
-  } catch (error) {
-    pieces.drop();
-    throw error;
+  } catch {
+    end(bodyCutOff());
   }
+  arrivals.leave(arrival);
+  if (refusal === undefined) return succeed(pieces.held());
+  pieces.drop();
+  return fail(refusal);
 }
 
 function joined(pieces: readonly Uint8Array[], length: number): Uint8Array {
@@ -173,56 +201,29 @@ function joined(pieces: readonly Uint8Array[], length: number): Uint8Array {
   return bytes;
 }
 
-/** Reads the whole body of a request within a deadline. Not meant for the hot path. */
+/** Reads the whole body of a request, for as long as it keeps arriving. Not meant for the hot path. */
 export async function readBody(
   services: BodyServices,
   request: Request,
   account: Account,
   bytesMax: number,
 ): Promise<Result<BufferedBody, Refusal>> {
-  const { alarms } = services;
   const packing = packingOf(request.headers.get("content-encoding"));
   if (!packing.ok) return packing;
   const length = declaredLength(request.headers.get("content-length"));
   if (length > bytesMax) return fail(tooLarge("Request body", length, bytesMax));
-  // The size of a compressed request body is known only after decompression.
-  const declared = packing.value === undefined ? length : -1;
-  const refusal = account.admit(Math.max(declared, 0));
+  const isWhole = isSmall(length, packing.value);
+  const refusal = admitBody(account, length, isWhole);
   if (refusal !== undefined) return fail(refusal);
   askForBody(services, request);
-  const reading: Promise<Result<BufferedBody, Refusal>> =
-    declared < 0
-      ? readPieces(services, request, account, bytesMax, packing.value)
-      : request.bytes().then((bytes) => succeed({ bytes, reserved: declared }));
-  const late = Promise.withResolvers<Result<BufferedBody, Refusal>>();
-  const cancel = alarms.after(limits.BODY_DEADLINE_MS, () => late.resolve(fail(bodyTooSlow())));
-  let isLate = false;
-  try {
-    const outcome = await Promise.race([reading, late.promise]);
-    isLate = !outcome.ok && outcome.error.code === "timeout";
-    return outcome;
-  } catch {
-    // The client disconnected while sending the body. Release the memory reserved for its declared length; `readPieces` has released the rest.
-    if (declared > 0) account.release(declared);
-    return fail(bodyCutOff());
-  } finally {
-    cancel();
-    // After the timeout, the request body may still arrive. Its memory is released when it does, or when the connection ends.
-    if (isLate) releaseLater(reading, account, declared);
-  }
-}
-
-function releaseLater(
-  reading: Promise<Result<BufferedBody, Refusal>>,
-  account: Account,
-  declared: number,
-): void {
-  reading.then(
-    (outcome) => {
-      if (outcome.ok) account.release(outcome.value.reserved);
-    },
-    () => {
-      if (declared > 0) account.release(declared);
-    },
-  );
+  if (!isWhole) return await readPieces(services, request, account, bytesMax, packing.value);
+  const { promise, resolve } = Promise.withResolvers<Uint8Array | Refusal>();
+  const arrival = { request, account, bytes: length, end: resolve };
+  services.arrivals.watch(arrival);
+  request.bytes().then(resolve, () => resolve(bodyCutOff()));
+  const read = await promise;
+  services.arrivals.leave(arrival);
+  if (read instanceof Uint8Array) return succeed({ bytes: read, reserved: length });
+  account.release(length);
+  return fail(read);
 }

@@ -13,7 +13,13 @@
 // Under load, the frames of one pass of the event loop are published together. `#take` receives the
 // outcomes and the replies. Tokens, certificates and the stop arrive as messages instead.
 
-import { type Config, type Holder, type Hook, holdersOf } from "../../../base/config/mod.ts";
+import {
+  type Config,
+  type Holder,
+  type Hook,
+  holdersOf,
+  limits,
+} from "../../../base/config/mod.ts";
 import { relieveMemory } from "../../../base/lib/collector.ts";
 import type { Logger } from "../../../base/lib/logger.ts";
 import { LoopTrace } from "../../../base/lib/loop-trace.ts";
@@ -33,6 +39,8 @@ import {
   type Verified,
   WriteDeadlines,
 } from "../../serving/mod.ts";
+import { grantOf } from "../access.ts";
+import { Arrivals } from "../body/arrivals.ts";
 import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import { type App, elysiaApp } from "../elysia-app.ts";
@@ -129,13 +137,22 @@ export class HttpThread {
     });
     const memoryGate = new MemoryGate(config, this.#shares, { thread, memory: start.memoryGate });
     const admitted = { thread, memory: start.admission };
+    const admission = new Admission(config, this.#shares, memoryGate, admitted);
     this.#services = {
       memoryGate,
       config,
       logger,
       broker: this.#broker,
       alarms: this.#alarms,
-      admission: new Admission(config, this.#shares, memoryGate, admitted),
+      admission,
+      arrivals: new Arrivals({
+        config,
+        admission,
+        alarms: this.#alarms,
+        keepAlive: (request) =>
+          this.#server?.timeout(asReceived(request), limits.CONNECTION_IDLE_S),
+        hasValidToken: (request) => grantOf(this.#services, request) !== undefined,
+      }),
       authority,
       audit,
       errors: this.#errors,
@@ -243,6 +260,7 @@ export class HttpThread {
   /** Stops accepting connections. Resolves when all requests in flight are answered; at once if `isForced`. */
   async stop(isForced: boolean): Promise<void> {
     const servers = [this.#server, this.#former].filter((server) => server !== undefined);
+    this.#services.arrivals.isStopping = true;
     await stopServers(servers, isForced);
   }
 

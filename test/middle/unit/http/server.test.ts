@@ -2,6 +2,7 @@
 // internal errors.
 
 import { afterAll, expect, spyOn, test } from "bun:test";
+import { connect } from "node:net";
 import { readTlsMaterial } from "../../../../src/adapters/peers/tls.ts";
 import { limits } from "../../../../src/base/config/mod.ts";
 import { createLogger, silentLogger } from "../../../../src/base/lib/logger.ts";
@@ -52,14 +53,10 @@ test("the memory for request bodies is limited, and a request beyond the limit i
   const head = (bytes: number) =>
     `POST /broker/topics/${topic}/produce?partition=0 HTTP/1.1\r\n${AUTH}Content-Length: ${bytes}\r\n\r\n`;
 
-  // Reserve more than half of the memory for request bodies, with a request whose body never arrives.
+  // Reserve more than half of the memory for request bodies, with a request whose body never ends.
   const { hostname, port } = new URL(server.url);
-  const slow = await Bun.connect({
-    hostname,
-    port: Number(port),
-    socket: { data: () => undefined },
-  });
-  slow.write(`${head(700_000)}x`);
+  const slow = connect(Number(port), hostname).resume();
+  slow.write(head(700_001) + "x".repeat(700_000));
   await waitUntil("the memory is reserved", () => server.http.probe.inflightBytes >= 700_000);
   const { text } = await sendRaw(server.url, [head(500_000)], (seen) => seen.includes("}"));
   slow.end();

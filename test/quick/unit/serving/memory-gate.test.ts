@@ -305,12 +305,13 @@ test("a join is charged for the topics in a consumer's subscription", () => {
 
 test("a JSON body with many items waits or is refused, and its handler holds nothing", async () => {
   using node = fullListener();
+  const services = { ...node.serving, arrivals: { watch: nothing, leave: nothing } };
   const post = (length: number) => {
     const filter = [{ field: "a", op: "eq", value: Array(length).fill(0) }];
     const body = JSON.stringify({ source: { topic: "t" }, filter });
     const request = new Request("http://127.0.0.1/", { method: "POST", body });
     const call = { doc: {}, request, grant: PUBLIC_GRANT, gate: nothing };
-    return withJson(node.serving as never, call as never, QueryBody, () =>
+    return withJson(services as never, call as never, QueryBody, () =>
       succeed(Response.json(node.held())),
     );
   };

@@ -127,7 +127,7 @@ export class FieldDrawer {
       startingWith([this.#string("\ufefftext")], () =>
         this.#string(random.chance(0.2) ? this.pick(NEAR_TIMES) : this.#text()),
       ),
-      of(() => `"${this.#iso(this.#seconds(1, 9999)).slice(0, 10)}"`),
+      { draw: () => this.#string(this.#iso(this.#seconds(1, 9999)).slice(0, 10)) },
       { draw: () => this.#time(this.#seconds(2, 9998), 6) },
       { draw: () => this.#time(this.#seconds(1679, 2261), 9) },
     ];
@@ -253,7 +253,7 @@ export class FieldDrawer {
     const fraction = `.${this.#digits(this.pick([0, 3, decimalsMax, this.#random.below(decimalsMax)]))}`;
     const local = this.#iso(seconds + 60 * minutes).replace("T", this.pick(["T", " "]));
     return {
-      json: `"${local}${fraction.replace(/\.$/, "")}${zone}"`,
+      json: this.#string(local + fraction.replace(/\.$/, "") + zone).json,
       cell: this.#iso(seconds).replace("T", " ") + fraction.replace(/\.?0*$/, ""),
     };
   }

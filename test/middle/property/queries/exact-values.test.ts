@@ -153,8 +153,9 @@ test.each(seeds(runs(32)).map((seed, i) => [seed, i % 4 === 0 ? VECTOR_ROWS + 10
     for (const more of [[], ["value"]]) {
       const arrows = await select([...typed.map(({ path }) => arrowOf(path)), ...more], topic);
       for (const [i, { path, field, parsed }] of typed.entries()) {
-        if (field.isList || field.members !== undefined) continue;
-        expectCells(arrowOf(path), arrows.cells[i] ?? [], parsed);
+        const isJsonText = field.isList || field.members !== undefined;
+        const cells = arrows.cells[i]?.map((cell) => (isJsonText ? parseDigits(`${cell}`) : cell));
+        expectCells(arrowOf(path), cells ?? [], parsed);
       }
     }
 

@@ -53,7 +53,18 @@ test.each([
   ],
   ["select user from other where id in (select ms from t where user = 'ann')", undefined],
   ["select items->>0, items[1] from t", undefined],
-  ["with a as (select items as i, items->>0 from t) select i[1] from a", undefined],
+  ["select json_keys(l) from (select labels from t) u(l)", undefined],
+  ["select labels->>'app' from (select * from t) limit 1", [["a"]]],
+  [
+    "select a = 10, a::double = '9.5', d > '2024-04-30 10:00' from (select amount a, day d from t) limit 1",
+    [[false, true, true]],
+  ],
+  ["select m::varchar from t", [['{"a":{"b":1}}'], ["none"]]],
+  [
+    "select req.path from t union all by name select 'x' as path order by 1",
+    [["/a"], ["/b"], ["x"]],
+  ],
+  ["with a as (select items as i, items->>0 as j from t) select i[1], j from a", undefined],
   ["select max(coalesce(amount, '0')) from t", undefined],
   ["select 1 from t where json_extract(value, '$.user') like 'a%'", undefined],
   ["select max(e.value) from t, json_each(labels) e", undefined],
@@ -64,6 +75,15 @@ test.each([
 });
 
 test.each([
+  [2, "select user, round(avg(ms)) as ms from t group by 1", []],
+  [1, "select count(*) from other o where exists (select 1 from t where t.id = o.id)", [[0]]],
+  [1, "select id, ms from other left join t using (id)", [[1, null]]],
+  [1, "select id from other union all select id from t", [[1], [null]]],
+  [
+    1,
+    "select id from other where id in (select id from t)",
+    expect.stringContaining("write its table"),
+  ],
   [1, "select req.user, user, items from t", [[null, null, null]]],
   [2, "select item.sku, items[1].sku from t, unnest(items) as u(item)", []],
   [

@@ -3,7 +3,6 @@
 
 import { written } from "../../../../base/lib/sql-name.ts";
 import { absent, mayLack } from "./absent.ts";
-import { widenConstants } from "./dialect.ts";
 import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
 import type { Macros } from "./functions.ts";
 import type { TableLoader } from "./load.ts";
@@ -11,6 +10,9 @@ import type { Arrow, Path } from "./needs.ts";
 import { KIND, type Shape } from "./shape.ts";
 import { replace } from "./tree.ts";
 import { exact, hasLongFraction, pathOf, spelled } from "./view.ts";
+
+/** Tells the long fractions that are strings for a moment. It is a code point that no text should have. */
+const MARK = "\ufdd0";
 
 /** Replaces each arrow of a statement by the call of a macro that reads its path. Throws `Refused`. */
 export function typeArrows(tables: readonly TableLoader[], macros: Macros): void {
@@ -20,7 +22,7 @@ export function typeArrows(tables: readonly TableLoader[], macros: Macros): void
   }
 }
 
-function readerOf({ path, isCast, compared }: Arrow, tables: readonly TableLoader[]): string {
+function readerOf({ path, isCast }: Arrow, tables: readonly TableLoader[]): string {
   const shapes = tables.flatMap(({ stage }) => shapeAt(stage.root, path) ?? []);
   if (shapes.length === 0) checkAbsent(path, tables);
   const all = shapes.reduce(merged, NONE);
@@ -36,10 +38,14 @@ function readerOf({ path, isCast, compared }: Arrow, tables: readonly TableLoade
   const isOdd = tables.some(
     ({ stage, columns }) => stage.hasHalfPairs || (columns.value && stage.hasOtherValues),
   );
-  const json = exact("text_of(v)", isOdd, shapes.some(hasLongFraction));
+  const [isLong, isAsText] = [
+    shapes.some(hasLongFraction),
+    type === undefined || type === "VARCHAR",
+  ];
+  const json = exact("text_of(v)", isOdd, isLong, isAsText ? MARK : "");
   const text = `json_extract_string(${json}, ${pathOf(path)})`;
-  widenConstants(compared, type ?? "");
-  if (type === undefined || type === "VARCHAR") return text;
+  if (isAsText)
+    return isLong ? `regexp_replace(${text}, '"${MARK}([^"]*)"|^${MARK}', '\\1', 'g')` : text;
   if (type === "NULL") return "null";
   return `${(all.kinds & KIND.empty) === 0 ? text : `nullif(${text}, '')`}::${type}`;
 }

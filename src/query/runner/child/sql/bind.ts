@@ -7,17 +7,17 @@ import { written } from "../../../../base/lib/sql-name.ts";
 import { Refused } from "../refused.ts";
 import { absent, mayLack } from "./absent.ts";
 import { typeArrows } from "./arrows.ts";
-import { adapt, checkTraps, guardArrows } from "./dialect.ts";
+import { adapt, checkTraps, guardArrows, widenComparisons } from "./dialect.ts";
 import type { Database } from "./duckdb.ts";
 import { defineFunctions, Macros } from "./functions.ts";
-import type { TableLoader } from "./load.ts";
+import { BUILT_IN, type TableLoader } from "./load.ts";
 import { textOf } from "./parse.ts";
 import { type Result, resultOf } from "./result.ts";
 import { folded, invalid, type Node } from "./tree.ts";
 import { createView, type View, viewOf } from "./view.ts";
 
 const LACKS_COLUMN =
-  /^Binder Error: (?:Referenced (?:column|table) "(.+?)" (?:was )?not found|(?:Values list|Table) ".+?" does not have a column named "(.+?)"|Column "(.+?)" does not exist on|Macro "?(\w*user|current_role)"?\(\))/;
+  /^Binder Error: (?:Referenced (?:column|table) "(.+?)" (?:was )?not found|(?:Values list|Table) ".+?" does not have a column named "(.+?)"|Column "(.+?)" (?:does not exist on|referenced that exists in)|Macro "?(\w*user|current_role)"?\(\))/;
 /** A null without a type suits most uses. These suit the others. */
 const TYPED_NULLS = ["null::timestamptz", "if(false, [null], null)"];
 const ROUNDS_MAX = 200;
@@ -38,13 +38,24 @@ export function bind(
   const keys = new Set(tables.flatMap(({ stage }) => [...stage.root.members.keys()].map(folded)));
   const macros = new Macros();
   checkTraps(statement, keys);
+  checkOuterNames(tables, keys);
   const views = tables.map((table) => viewOf(table, macros));
   typeArrows(tables, macros);
   guardArrows(statement);
   adapt(statement);
+  widenComparisons(statement);
   const sql = textOf(database, statement);
   defineFunctions(database, sql, macros);
-  const missing: Missing[] = [];
+  // A name after its table is surely that table's, and in a subquery the binder would complain of the table instead.
+  const missing = tables.flatMap((table): Missing[] => {
+    const qualified = table.needs.uses.filter(
+      ({ node, steps, isDirect }) => isDirect && (node.column_names?.length ?? 0) > steps.length,
+    );
+    const names = new Set(qualified.map(({ steps: [first = ""] }) => folded(first)));
+    return [...names]
+      .filter((name) => lacks(table, name, keys))
+      .map((name) => ({ table, name, sql: "null" }));
+  });
   let rounds = 0;
   const attempt = (): Result | Refused => {
     for (const [i, table] of tables.entries()) {
@@ -69,7 +80,8 @@ export function bind(
     }
     const table = tables.find(
       (one) =>
-        lacks(one, name, keys) && !missing.some((had) => had.table === one && had.name === name),
+        lacks(one, name, keys) &&
+        !missing.some((had) => had.table === one && folded(had.name) === folded(name)),
     );
     const roots = tables.map(({ stage }) => stage.root);
     if (table === undefined) {
@@ -88,11 +100,32 @@ function raise(error: Error): never {
   throw error;
 }
 
+const hasKey = ({ stage }: TableLoader, name: string): boolean =>
+  stage.root.members.keys().some((key) => folded(key) === folded(name));
+
 /** Whether a table gets nulls for a name. @param keys The fields of all tables. */
 const lacks = (table: TableLoader, name: string, keys: ReadonlySet<string>): boolean =>
-  table.needs.uses.some(({ steps: [first = ""] }) => folded(first) === folded(name)) &&
-  (table.stage.rows === 0 || !keys.has(folded(name))) &&
+  table.needs.uses.some(
+    ({ steps: [first = ""], isDirect }) =>
+      folded(first) === folded(name) && (isDirect || !keys.has(folded(name))),
+  ) &&
+  !hasKey(table, name) &&
+  !Object.hasOwn(BUILT_IN, folded(name).replace(/^_/, "")) &&
   mayLack(table, table.stage.root, name);
+
+/** In a subquery, DuckDB would take the field of a table further out for one that its own table happens to lack. */
+function checkOuterNames(tables: readonly TableLoader[], keys: ReadonlySet<string>): void {
+  for (const table of tables)
+    for (const {
+      steps: [name = ""],
+      isDirect,
+      mayBeOuter,
+    } of table.needs.uses)
+      if (isDirect && mayBeOuter && keys.has(folded(name)) && lacks(table, name, keys))
+        throw invalid(
+          `${name} can mean a field that the records read of ${table.needs.name} lack, or that of another table: write its table before it`,
+        );
+}
 
 /** Gives a column of nulls the first type that ends a complaint. Returns what binding gives then. */
 function retyped(

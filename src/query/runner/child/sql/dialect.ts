@@ -1,11 +1,12 @@
 // Adapts a syntax tree to our functions, and refuses the forms to which DuckDB gives a wrong answer without an error.
 
 import { LocalTimes } from "./local-times.ts";
-import { isSorted, roleOf } from "./roles.ts";
+import { comparedBy, isSorted, READS_JSON, roleOf } from "./roles.ts";
 import {
   argumentsOf,
   callOf,
   constant,
+  contains,
   folded,
   functionOf,
   invalid,
@@ -83,8 +84,10 @@ export function adapt(statement: Node): void {
       const values = isOrdered ? node.order_bys?.orders[0]?.expression : argumentsOf(node)[0];
       if (values !== undefined) replace(values, callOf("continuous", values));
     }
-    if (name === "->>" && first !== undefined && first.class !== "CONSTANT")
-      replace(first, callOf("json_of", first));
+    const json =
+      node.syntax_type === "SINGLE_ARROW" ? node.lhs : READS_JSON.test(name) ? first : undefined;
+    if (json !== undefined && json.class !== "CONSTANT")
+      replace(json, callOf(name === "->>" ? "json_of" : "not_struct", json));
   });
   // Replies show the start of a day as a date.
   for (const item of statement.select_list ?? [])
@@ -111,17 +114,37 @@ export function guardArrows(statement: Node): void {
   });
 }
 
-/**
- * DuckDB converts one side of a comparison to the type of the other, and rounds or cuts it for that. This gives the constants
- * that are compared with a field a type in which both sides are exact.
- */
-export function widenConstants(compared: readonly Node[], type: string): void {
-  for (const node of compared) {
-    const [text = "", integer] = [literalOf(node, "STRING"), literalOf(node, "INTEGER")];
-    if (type === "VARCHAR" && Number.isSafeInteger(Number(integer)))
-      replace(node, constant("NUMERIC", `${integer}e0`));
-    else if (/^(?:BIGINT|HUGEINT|DECIMAL)/.test(type) && /^-?\d*\.\d+$/.test(text))
-      replace(node, constant("NUMERIC", text));
-    else if (type === "DATE" && /\d:\d/.test(text)) replace(node, callOf("known_time", node));
+/** By the constants of a comparison: the types of its other side that would round or cut one of the two, and a type that does not. */
+const WIDENINGS = [
+  { kind: "INTEGER", constant: /^-?\d{1,15}$/, test: "is_text", cast: "as_double" },
+  { kind: "STRING", constant: /^-?\d*\.\d+$/, test: "is_number", cast: "as_double" },
+  { kind: "STRING", constant: /^\d{4}-.*\d:\d/, test: "is_date", cast: "as_time" },
+] as const;
+
+/** DuckDB converts one side of a comparison to the type of the other, so that `'9.50'` would equal 10. */
+export function widenComparisons(statement: Node): void {
+  const comparisons: Node[] = [];
+  walk(statement, (node) => {
+    if (comparedBy(node).length > 0) comparisons.unshift(node);
+  });
+  for (const node of comparisons) {
+    const operands = comparedBy(node);
+    const [value, another] = operands.filter((operand) => operand.class !== "CONSTANT");
+    const widening = WIDENINGS.find(({ kind, constant }) =>
+      operands.some((operand) => constant.test(literalOf(operand, kind) ?? "")),
+    );
+    const isCopied = (part: Node): boolean =>
+      part.class === "SUBQUERY" || functionOf(part) === "if";
+    if (
+      widening === undefined ||
+      value === undefined ||
+      another !== undefined ||
+      contains(value, isCopied)
+    )
+      continue;
+    const widened = structuredClone(node);
+    const other = comparedBy(widened)[operands.indexOf(value)] as Node;
+    replace(other, callOf(widening.cast, other));
+    replace(node, callOf("if", callOf(widening.test, value), widened, node));
   }
 }

@@ -19,7 +19,7 @@ const call = <const Returns, const Args extends readonly unknown[]>(
  */
 const RESULT_WORDS = 6;
 
-const CHUNKS_PER_COLLECTION = 8;
+const ROWS_PER_COLLECTION = 16_384;
 
 const SYMBOLS = {
   duckdb_create_config: call("i32", "ptr"),
@@ -168,10 +168,11 @@ export class Database implements Disposable {
 
   /** Runs one statement whose columns are all `varchar`, and yields its rows as they are computed. */
   *rows(sql: string): Generator<Texts, undefined> {
-    let chunks = 0;
+    let rows = 0;
     for (const chunk of this.#chunks(sql)) {
       // Left alone, the garbage of a long result takes 50 MiB beside a sort that has all of its own memory.
-      if (++chunks % CHUNKS_PER_COLLECTION === 0) fullGC();
+      if (rows >= ROWS_PER_COLLECTION) fullGC();
+      rows = (rows % ROWS_PER_COLLECTION) + c.duckdb_data_chunk_get_size(chunk);
       yield* rowsOf(chunk);
     }
   }

@@ -3,7 +3,6 @@
 import { quoted, written } from "../../../../base/lib/sql-name.ts";
 import { type DeclaredField, toNumber, toTime } from "../../../operators/mod.ts";
 import { absent, mayLack } from "./absent.ts";
-import { widenConstants } from "./dialect.ts";
 import type { TableLoader } from "./load.ts";
 import type { Use } from "./needs.ts";
 import type { Role } from "./roles.ts";
@@ -96,6 +95,8 @@ export class FieldTypes {
     Node,
     { readonly keys: readonly string[]; readonly shape: Shape; readonly type: Structure }
   >();
+  /** The names of fields without a common type that are converted, and so need their text. */
+  readonly asText = new Set<Node>();
   readonly #uses: readonly Use[];
   readonly #table: TableLoader;
 
@@ -132,12 +133,10 @@ export class FieldTypes {
     const kinds = shape.kinds & ~KIND.empty;
     const hasRole = (...roles: readonly Role[]): boolean =>
       ends.some(({ role }) => roles.includes(role));
-    // A struct would give JSON functions the keys of other records, and respelled values.
-    const isJson = (kinds & NESTED) !== 0 && hasRole("json");
-    if (isJson && hasRole("other"))
-      throw invalid(
-        `${spelled} is used both as JSON and as a list or struct, whose indexes differ: write value->'$.${spelled}' for its JSON`,
-      );
+    // JSON functions refuse a struct, which has the keys of other records. Only its name tells what else is done with a field.
+    const isRenamed = this.#table.needs.renames || ends.some(({ node }) => node.alias);
+    const isJson =
+      (kinds & NESTED) !== 0 && hasRole("json") && !hasRole("other", "order") && !isRenamed;
     // What is no object has no fields, which matters only to who sees the whole value.
     const isObject = shape.isWhole ? kinds === KIND.object : (kinds & KIND.object) !== 0;
     const struct = isObject && !isJson ? this.#structOf(shape, path) : undefined;
@@ -146,15 +145,12 @@ export class FieldTypes {
       return [this.typeOf(shape.item, path, true)];
     const type = scalarTypeOf(shape, this.#table.declared(path.at(-1) ?? "")?.number);
     if (type === "VARCHAR" && hasRole("order")) checkOrder(shape, spelled);
-    if (type !== undefined) {
-      for (const { compared } of isItem ? [] : ends) widenConstants(compared, type);
-      return type;
-    }
-    const inner = this.#usesInside(name);
-    for (const { use, keys } of inner) this.#noteInJson(use, shape, path, keys);
+    if (type !== undefined) return type;
+    for (const { use, keys } of this.#usesInside(name)) this.#noteInJson(use, shape, path, keys);
     const isMixed = !isItem && (kinds & ~NESTED) !== 0;
     if (isMixed && hasRole("order", "shown", "other")) throw mixed(spelled, shape.examples);
-    return isMixed && ends.length > 0 && inner.length === 0 ? "VARCHAR" : "JSON";
+    for (const { node, role } of isMixed ? ends : []) if (role === "cast") this.asText.add(node);
+    return "JSON";
   }
 
   /** The uses that lead through a name, with their steps after it. */

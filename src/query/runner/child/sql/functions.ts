@@ -47,11 +47,19 @@ const MACROS = [
   `date_part(unit, x) as system.main.date_part(unit, time_of(x)),
     (unit, x, zone) as system.main.date_part(unit, local_time(x, if(lower(unit) = 'epoch', 'UTC', zone)))`,
   `unixepoch(x) as floor(epoch(time_of(x)))::bigint, () as floor(epoch(now()))::bigint`,
+  `is_number(x) as ${IS_NUMBER}`,
+  `is_text(x) as typeof(x) = 'VARCHAR'`,
+  `is_date(x) as typeof(x) = 'DATE'`,
+  `as_double(x) as x::double`,
+  `as_time(x) as x::timestamptz`,
+  `unquoted(x) as if(typeof(x) = 'JSON' and x::varchar ^@ '"', json_extract_string(x::varchar, '$'), x::varchar)`,
   `day_of(x) as cast_to_type(x, day_type(x))`,
   `continuous(x) as cast_to_type(x, continuous_type(x))`,
   `utf8_of(x) as if(encode(decode(x, 'replace')) = x, decode(x, 'replace'), null)`,
   `text_of(x) as if(typeof(x) = 'BLOB', utf8_of(try_cast(x as blob)), x::varchar)`,
-  `json_of(x) as if(typeof(x) in ('BLOB', 'VARCHAR'), if(json_valid(text_of(x)), text_of(x), null), to_json(x)::varchar)`,
+  `not_struct(x) as if(regexp_matches(typeof(x), 'STRUCT\\(|TIME.*\\]'),
+    error('This is a struct or a list, and no longer the JSON of its record: write x.key or unnest(x), or begin the path at value'), x)`,
+  `json_of(x) as if(typeof(x) in ('BLOB', 'VARCHAR'), if(json_valid(text_of(x)), text_of(x), null), to_json(not_struct(x))::varchar)`,
   `no_number(x, path) as if(json_type(x, path) in ('BIGINT', 'UBIGINT', 'DOUBLE'),
     error('This ->> would make text of a number: cast its result, or name the field and use unnest for a list'),
     json_extract_string(x, path))`,
@@ -93,9 +101,9 @@ const STRING_OR_NUMBER = /"(?:[^"\\]|\\.)*"|[\d.eE+-]{17,}/g;
 
 /**
  * Rewrites JSON so that DuckDB parses it; undefined if it is no JSON. Half of a surrogate pair becomes the replacement character.
- * @param isLong Whether long fractions become strings, which DuckDB converts without rounding.
+ * @param mark Unless it is `none`, long fractions become strings that begin with it. DuckDB does not round those.
  */
-function exactJson(text: string, isLong: string): string | undefined {
+function exactJson(text: string, mark: string): string | undefined {
   if (!/^\ufeff?\s*(?:[{["]|[\w.+-]+\s*$)/.test(text)) return undefined;
   const json = new JsonScanner(withoutMark(encodeText(text)));
   try {
@@ -107,6 +115,6 @@ function exactJson(text: string, isLong: string): string | undefined {
   const whole = decodeText(json.out.subarray(0, json.length)).replace(HALF_PAIR, (all, half) =>
     half === undefined ? all : "\\ufffd",
   );
-  if (isLong !== "true") return whole;
-  return whole.replace(STRING_OR_NUMBER, (all) => (/^[^"]*\./.test(all) ? `"${all}"` : all));
+  if (mark === "none") return whole;
+  return whole.replace(STRING_OR_NUMBER, (all) => (/^[^"]*\./.test(all) ? `"${mark}${all}"` : all));
 }

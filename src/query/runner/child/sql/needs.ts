@@ -1,7 +1,7 @@
 // Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
 // each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
 
-import { comparedBy, type Role, roleOf } from "./roles.ts";
+import { type Role, roleOf } from "./roles.ts";
 import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
 
 const TABLES_MAX = 16;
@@ -15,8 +15,9 @@ export interface Use {
   /** As they are spelled, without the table. The first is empty if an expression precedes the second. */
   readonly steps: readonly string[];
   readonly role: Role;
-  /** What it is compared with, and itself. */
-  readonly compared: readonly Node[];
+  /** Whether the select around it reads this topic itself, and whether it could also mean a column of a select further out. */
+  readonly isDirect: boolean;
+  readonly mayBeOuter: boolean;
 }
 
 /** `value->>'path'` with a constant path. */
@@ -25,7 +26,6 @@ export interface Arrow {
   readonly value: Node;
   readonly path: Path;
   readonly isCast: boolean;
-  readonly compared: readonly Node[];
 }
 
 /** What a statement needs of one topic. */
@@ -36,6 +36,8 @@ export interface Needs {
   readonly arrows: Arrow[];
   /** Whether `*` or the like stands for all its columns. */
   isAll: boolean;
+  /** Whether columns get other names by their position. */
+  renames: boolean;
   /** How many records suffice. */
   rowsMax: number;
 }
@@ -46,12 +48,14 @@ export function needsOf(statement: Node): readonly Needs[] {
   walk(statement, (node, around) => reader.takeRelation(node, around));
   walk(statement, (node, around) => reader.takeName(node, around));
   const topics = [...reader.topics.values()];
-  // What is done with an alias is done with its field.
-  for (const { uses } of topics) {
-    const byName = Map.groupBy(uses, ({ steps }) => folded(steps.join()));
-    for (const use of uses.filter(({ role, node }) => role === "shown" && node.alias))
-      for (const role of new Set(byName.get(folded(use.node.alias ?? ""))?.map((one) => one.role)))
-        uses.push({ ...use, role });
+  for (const topic of topics) {
+    topic.renames = reader.renames;
+    // A field is also ordered if its alias is.
+    const ordered = new Set(
+      topic.uses.filter(({ role }) => role === "order").map(({ steps }) => folded(steps.join())),
+    );
+    const aliased = topic.uses.filter(({ node }) => node.alias && ordered.has(folded(node.alias)));
+    topic.uses.push(...aliased.map((use) => ({ ...use, role: "order" as const })));
   }
   if (topics.length > TABLES_MAX) throw invalid(`Statement reads more than ${TABLES_MAX} tables`);
   if (topics.length === 1) for (const topic of topics) topic.rowsMax = rowsPeekedBy(statement);
@@ -60,6 +64,7 @@ export function needsOf(statement: Node): readonly Needs[] {
 
 class NameReader {
   readonly topics = new Map<string, Needs>();
+  renames = false;
   readonly #topicAt = new Map<Node, Needs>();
   /** The tables by the names that can qualify a column. */
   readonly #relations = new Map<string, Node[]>();
@@ -71,6 +76,8 @@ class NameReader {
   takeRelation(node: Node, around: readonly Node[]): void {
     const defined = node.class ? [node.alias ?? ""] : (node.column_name_alias ?? []);
     const listed = node.cte_map?.map.flatMap(({ value }) => value.aliases ?? []) ?? [];
+    const isListed = node.type !== "TABLE_FUNCTION" && Boolean(node.column_name_alias?.length);
+    this.renames ||= isListed || listed.length > 0 || node.setop_type !== undefined;
     const isInner = around.some((outer) => outer.subquery || outer.cte_map?.map.length);
     this.#definesValue ||= [...(isInner || !node.class ? defined : []), ...listed].some(
       (name) => folded(name) === "value",
@@ -87,7 +94,7 @@ class NameReader {
     if (path.length > 1)
       throw invalid(`No such table: ${path.join(".")}. Write a topic name with . in double quotes`);
     if (isDefined(folded(name), around)) return;
-    const fresh = { name, uses: [], arrows: [], isAll: false, rowsMax: Infinity };
+    const fresh = { name, uses: [], arrows: [], isAll: false, renames: false, rowsMax: Infinity };
     this.#topicAt.set(node, this.topics.getOrInsert(folded(name), fresh));
   }
 
@@ -98,7 +105,7 @@ class NameReader {
     if (node.class === "COLUMN_REF") this.#takeUse(node, node.column_names ?? [], around);
     // As in `name.lower()`.
     if (node.class === "FUNCTION" && node.qualified_name?.path[1] !== undefined)
-      this.#takeUse(node, node.qualified_name.path.slice(0, -1), []);
+      this.#takeUse(node, node.qualified_name.path.slice(0, -1), around);
     const key = /^(?:STRUCT|ARRAY)_EXTRACT$/.test(node.type ?? "") ? node.children?.[1] : undefined;
     if (key?.literal?.kind === "STRING") this.#takeUse(node, ["", key.literal.text ?? ""], around);
     for (const name of node.using_columns ?? []) this.#takeUse(node, [name], []);
@@ -123,17 +130,30 @@ class NameReader {
     const isQualified = relations !== undefined && second !== undefined;
     const role = roleOf(node, around);
     if (role === undefined) return;
-    for (const topic of this.#topicsBehind(names))
+    const [own = [], ...outer] = node.using_columns?.length ? [sourcesIn(node)] : scopesOf(around);
+    const isInExpression = around.some((one) => one.class === "SUBQUERY");
+    const sources = isQualified ? relations : [own, ...outer].flat();
+    const isKnown =
+      sources.length > 0 && sources.every((one) => this.#topicAt.has(one) || one.function);
+    const steps = isQualified ? names.slice(1) : names;
+    for (const topic of isKnown
+      ? new Set(sources.flatMap((one) => this.#topicsIn(one)))
+      : this.topics.values()) {
+      const isDirect = (isQualified ? relations : own).some(
+        (one) => this.#topicAt.get(one) === topic,
+      );
       topic.uses.push({
         node,
-        steps: isQualified ? names.slice(1) : names,
+        steps,
         role,
-        compared: comparedBy(around.at(-1)),
+        isDirect,
+        mayBeOuter: !isQualified && isInExpression && own.length === 1,
       });
+    }
     // A table can have the name of one of its objects.
     if (isQualified && relations.some((one) => !one.alias))
       for (const topic of this.topics.values())
-        topic.uses.push({ node, steps: names, role: "cast", compared: [] });
+        topic.uses.push({ node, steps: names, role: "count", isDirect: false, mayBeOuter: false });
   }
 
   /** Notes `value->>'a'` or `value->'a'->>'b'`, if `value` is surely that of a topic. */
@@ -155,25 +175,10 @@ class NameReader {
     if (sources === undefined || !sources.every(isSure)) return;
     const direct = sources.every((source) => this.#topicAt.has(source)) ? sources : [];
     const topics = direct.flatMap((source) => this.#topicsIn(source));
-    const isCast = roleOf(node, around) === "cast";
-    const arrow = {
-      node,
-      value,
-      path: steps.flat() as Path,
-      isCast,
-      compared: comparedBy(around.at(-1)),
-    };
+    const isCast = /^(?:cast|count)$/.test(roleOf(node, around) ?? "");
+    const arrow = { node, value, path: steps.flat() as Path, isCast };
     for (const topic of topics.length > 0 ? topics : this.topics.values()) topic.arrows.push(arrow);
     for (const part of [...parts, value]) this.#taken.add(part);
-  }
-
-  /** The topics from which a column with this name can come. */
-  #topicsBehind([first = "", second]: readonly string[]): Iterable<Needs> {
-    const relations = second === undefined ? undefined : this.#relations.get(folded(first));
-    const isKnown = (one: Node): boolean => this.#topicAt.has(one) || isJsonTable(one);
-    return relations?.every(isKnown)
-      ? relations.flatMap((one) => this.#topicsIn(one))
-      : this.topics.values();
   }
 
   #topicsIn(from: Node | undefined): readonly Needs[] {
@@ -182,6 +187,15 @@ class NameReader {
 }
 
 const isJsonTable = (source: Node): boolean => functionOf(source.function).startsWith("json_");
+
+/** The sources of the select around a node, and of those further out whose columns it can see. */
+function scopesOf(around: readonly Node[]): readonly (readonly Node[])[] {
+  const at = around.findLastIndex((outer) => outer.from_table || outer.setop_type);
+  const select = around[at];
+  if (select === undefined) return [];
+  const isInner = around.slice(0, at).some(({ subquery }) => subquery);
+  return [sourcesIn(select.from_table), ...(isInner ? scopesOf(around.slice(0, at)) : [])];
+}
 
 /** The tables, subqueries and table functions that a `from` joins. */
 export function sourcesIn(from: (Node & { source?: Node }) | undefined): readonly Node[] {

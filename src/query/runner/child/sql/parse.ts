@@ -144,7 +144,10 @@ function explained(
   { error_type: type, error_message: message = "" }: Parsed,
   tokens: readonly Token[],
 ): string {
-  if (type !== "parser") return ONLY_READS;
+  if (type !== "parser")
+    return tokens.some(({ word }) => word === "pivot")
+      ? "A pivot must list its values with in (…)"
+      : ONLY_READS;
   const words = tokens.map(({ word, gap }) => word + (gap && " ")).join("");
   if (/\b(?:from|join) \w+[-.]\w/.test(words))
     return `${message}. Write a topic name with - or . in double quotes`;
@@ -172,7 +175,8 @@ const AFTER_ITEMS =
 /** Gives the computed columns of the result the text that the client wrote as their names, since rewriting would change those. */
 function nameColumns(statement: Node, tokens: readonly Token[]): void {
   let select = statement;
-  while (select.children?.[0] !== undefined) select = select.children[0];
+  for (; select.children?.[0] !== undefined; select = select.children[0])
+    if (select.setop_type === "UNION_BY_NAME") return;
   const items: string[] = [];
   let depth = 0;
   for (const [i, { word, text, gap }] of tokens.entries()) {

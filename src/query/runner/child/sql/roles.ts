@@ -2,8 +2,12 @@
 
 import { argumentsOf, folded, functionOf, isConversion, literalOf, type Node } from "./tree.ts";
 
-/** `json`: read as JSON. `cast`: converted or counted, so it needs no type of its own. `order`: sorted or compared by size. `shown`: only selected. */
-export type Role = "json" | "cast" | "order" | "shown" | "other";
+/** `json`: read as JSON. `cast`: converted. `count`: only counted or tested for null. `order`: sorted or compared by size. `shown`: only selected. */
+export type Role = "json" | "cast" | "count" | "order" | "shown" | "other";
+
+/** The functions that look into the JSON that is their first argument. */
+export const READS_JSON =
+  /^(?:->>|json_(?:each|tree|type|keys|exists|contains|value|structure|array_length|extract\w*))$/;
 
 /** Undefined: the node is a name that stands for an alias of the select list. @param around The nodes around it, the nearest last. */
 export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
@@ -17,15 +21,12 @@ export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
   )
     return undefined;
   const name = functionOf(parent);
-  const isJson = /^(?:->>|json_\w+|to_json)$/.test(name) && argumentsOf(parent ?? {})[0] === node;
+  const isJson =
+    (READS_JSON.test(name) || name === "to_json") && argumentsOf(parent ?? {})[0] === node;
   const isArrow = parent?.syntax_type === "SINGLE_ARROW" && parent.lhs === node;
   if (isJson || isArrow || /^json$/i.test(parent?.type_expr?.type_name ?? "")) return "json";
-  if (
-    isConversion(parent) ||
-    /^OPERATOR_IS_(?:NOT_)?NULL$/.test(parent?.type ?? "") ||
-    name === "count"
-  )
-    return "cast";
+  if (isConversion(parent)) return "cast";
+  if (/^OPERATOR_IS_(?:NOT_)?NULL$/.test(parent?.type ?? "") || name === "count") return "count";
   const isPassedOn = parent?.type === "OPERATOR_COALESCE" || /^(?:ifnull|nullif|trim)$/.test(name);
   if (parent !== undefined && isPassedOn)
     return roleOf(parent, around.slice(0, -1)) === "order" ? "order" : "other";

@@ -39,7 +39,8 @@ const [MINUS, DOT, ZERO, NINE] = [45, 46, 48, 57];
 
 const TIME =
   /^(?!0000)\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{1,9})?)?(?:Z|[+-][01]\d(?::?[0-5]\d)?)?)?$/;
-const TIME_CHARS_MAX = 60;
+/** If each is escaped. */
+const TIME_CHARS_MAX = 6 * 35;
 const DATE_CHARS = 10;
 
 /** Which fields of a topic are looked at. */

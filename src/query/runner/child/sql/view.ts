@@ -8,7 +8,7 @@ import type { Macros } from "./functions.ts";
 import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
 import type { Path, Use } from "./needs.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
-import { folded, invalid, replace, stringOf } from "./tree.ts";
+import { callOf, folded, invalid, replace, stringOf } from "./tree.ts";
 
 /** A table as a statement sees it. */
 export interface View {
@@ -52,6 +52,7 @@ export function viewOf(table: TableLoader, macros: Macros): View {
     const json = `json_extract(${exact("v::varchar", false, hasLongFraction(shape))}, ${pathOf(keys)})`;
     replace(node, macros.callOf(`from_json(${json}, ${stringOf(JSON.stringify(type))})`, outer));
   }
+  for (const node of types.asText) replace(node, callOf("unquoted", node));
   return {
     columns: [...own, ...fields.map(([name, sql]) => [name, sql] as const)],
     types: Object.fromEntries(fields.flatMap(([name, , type]) => kindsOf(stepOf(name), type))),
@@ -105,8 +106,7 @@ function readerOf({ stage }: TableLoader, member: Member, type: Structure): stri
   if (isNested) return `from_json(${json}, ${stringOf(JSON.stringify(type))})`;
   if (type === "JSON") return `${json}::json`;
   if (type === "NULL") return "null";
-  if (type === "VARCHAR")
-    return `if(${staged} ^@ '"', json_extract_string(${json}, '$'), ${staged})`;
+  if (type === "VARCHAR") return `json_extract_string(${json}, '$')`;
   const filled = (shape.kinds & KIND.empty) === 0 ? staged : `nullif(${staged}, '""')`;
   if (type === "DATE" || type.startsWith("TIMESTAMP"))
     return `json_extract_string(${filled}, '$')::${type}`;
@@ -116,8 +116,8 @@ function readerOf({ stage }: TableLoader, member: Member, type: Structure): stri
 }
 
 /** Passes JSON through `exact_json` if DuckDB would refuse it, or would round one of its numbers. */
-export const exact = (json: string, isOdd: boolean, isLong: boolean): string =>
-  isOdd || isLong ? `exact_json(${json}, '${isLong}')` : json;
+export const exact = (json: string, isOdd: boolean, isLong: boolean, mark = ""): string =>
+  isOdd || isLong ? `exact_json(${json}, '${isLong ? mark : "none"}')` : json;
 
 /** Whether a double would round some fraction in a field. */
 export const hasLongFraction = (shape: Shape | undefined): boolean =>

@@ -243,7 +243,7 @@ export const ConfigSchema = v.object({
     RECORD_BYTES_DEFAULT,
     1,
     64 * MIB,
-    "Largest value of a record or key in bytes. If it is not set, a topic's `max.message.bytes` can allow larger records, and Kafka's records are limited only by their batch. If it is set, it caps all topics, and counts the key and headers of Kafka's records too.",
+    "Largest value of a record or key in bytes. If it is not set, a topic's `max.message.bytes` can allow larger records, and the records of Kafka and of `ingest` are limited only by their batch. If it is set, it caps all topics, and counts the key and headers of Kafka's records too.",
   ),
   RF_IDEMPOTENCY_TTL_MS: duration(
     86_400_000,

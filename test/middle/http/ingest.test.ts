@@ -83,19 +83,51 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     expect((await call(node.url, "/broker/tail/none?until=end")).status).toBe(404);
   });
 
-  test("an event that cannot be stored costs only itself, and the operator is told", async () => {
-    const body = ["a", "x".repeat(1_100_000), "[".repeat(100_000), "b"].join("\n");
+  test("with the defaults, an event may be as large as the request, and of any depth", async () => {
+    const events = ["a", "x".repeat(1_100_000), `${"[".repeat(5000)}${"]".repeat(5000)}`];
+    const longKey = JSON.stringify({ k: "k".repeat(100_000) });
+
+    expect(await ingest("large", events.join("\n"), "partition=0")).toMatchObject({
+      count: 3,
+      skipped: 0,
+    });
+    expect(await values("large")).toEqual(events);
+    expect(await ingest("large", "x".repeat(16 << 20), "key=k")).toMatchObject({ count: 1 });
+    expect(await ingest("large", longKey, "key_field=k")).toMatchObject({ count: 1, skipped: 0 });
+  });
+
+  test("an event that its topic excludes costs only itself, and the operator is told", async () => {
+    await send("/broker/topics", '{"name":"bad","settings":{"max.message.bytes":"1000"}}');
+    const large = `dump ${"x".repeat(2000)}`;
+    const [body, agent] = [["a", large, "b"].join("\n"), { "user-agent": "Shipper/1" }];
 
     expect(await ingest("bad", body, "on_error=fail")).toMatchObject({ status: 413, event: 2 });
-    const reply = await ingest("bad", body);
+    expect(await ingest("bad", body, "", agent)).toMatchObject({
+      status: 200,
+      count: 2,
+      skipped: 1,
+    });
+    expect(await ingest("bad", large, "", agent)).toMatchObject({
+      status: 422,
+      error: "nothing_stored",
+    });
 
-    expect(reply).toMatchObject({ status: 200, count: 2, skipped: 2, created: true });
     expect(await values("bad")).toEqual(["a", "b"]);
     expect(await metrics(node.url, ["ayder_skipped_events_total"])).toEqual([2]);
-    expect((await waitUntil("a problem", () => problemOf("bad"))).message).toContain(
-      "max.message.bytes",
+    expect((await waitUntil("a problem", () => problemOf("bad"))).message).toMatch(
+      /Shipper\/1.*max\.message\.bytes.*"dump xxx/,
     );
-    expect(await node.line("writes_refused")).toMatchObject({ topic: "bad", events: 2 });
+    expect(await node.line("writes_refused")).toMatchObject({ topic: "bad" });
+  });
+
+  test.each([
+    ["application/msgpack", 415],
+    ["application/vnd.apache.avro+binary", 415],
+    ["application/cloudevents-batch+avro", 415],
+    ["application/vnd.kafka.avro.v2+json", 200],
+    ["application/octet-stream", 200],
+  ])("a body of the type %s gets %d", async (type, status) => {
+    expect((await ingest("typed", "{}", "", { "content-type": type })).status).toBe(status);
   });
 
   test("a compressed bomb, and a key that would multiply the body, are refused", async () => {
@@ -180,9 +212,7 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     };
 
     expect(await exported("\n\0")).toBeEmpty();
-    expect(Buffer.from(await exported("x".repeat(2e6))).toString("latin1")).toMatch(
-      /^\n.{3,5}1 event left out/s,
-    );
+    expect(await exported("x".repeat(2e6))).toBeEmpty();
   });
 
   test("a first line that begins like UTF-16 costs no neighbour", async () => {

@@ -15,7 +15,18 @@ interface Operation {
 }
 
 /** These only read, or must take whatever their senders add. */
-const EXEMPT = ["query", "join", "sql", "decode", "receiveHook", "ingest", "ingestByPut"];
+const EXEMPT = [
+  "query",
+  "join",
+  "sql",
+  "decode",
+  "receiveHook",
+  "ingest",
+  "ingestByPut",
+  "ingestLogs",
+  "ingestTraces",
+  "ingestMetrics",
+];
 const NAMES: Readonly<Record<string, string>> = { topic: "orders", group: "shipping" };
 const SECONDS = 1_900_000_000;
 

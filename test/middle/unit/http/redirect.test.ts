@@ -45,7 +45,7 @@ async function writesOf(server: HttpNode) {
   };
   return Object.entries(document.paths).flatMap(([path, operations]) =>
     Object.entries(operations)
-      .filter(([method]) => method !== "get" && !/^\/hooks\/|\/ingest$/.test(path))
+      .filter(([method]) => method !== "get" && !/^\/hooks\/|\/ingest\b/.test(path))
       .map(([method, { responses }]) => ({
         method: method.toUpperCase(),
         // The follower does not know this topic, but the leader may know it.

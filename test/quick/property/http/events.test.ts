@@ -14,9 +14,7 @@ const eventsOf = (body) => allOf(body).filter(Boolean);
 function split(text, items) {
   const body = Buffer.from(text);
   const events = items ? new Paths(body).unwrapped(eventsOf(body), items) : eventsOf(body);
-  return Array.from(events.filter(Boolean), ({ start, end, isTooDeep }) =>
-    isTooDeep ? "too deep" : body.toString("utf8", start, end),
-  );
+  return Array.from(events.filter(Boolean), ({ start, end }) => body.toString("utf8", start, end));
 }
 
 const tricky = fc.string({ unit: fc.constantFrom(...'{}[],:"\\\n\r aé😀'), maxLength: 6 });
@@ -154,26 +152,9 @@ test("a key is the field that JSON.parse finds", () => {
 test("what is wrong within one event does not keep an array from being split", () => {
   const items = ['{"a":NaN}', '{"a":"\\q\t"}', `${'{"a":'.repeat(201)}1${"}".repeat(201)}`, "2"];
 
-  expect(split(`[${items}]`)).toEqual(items.with(2, "too deep"));
-  expect(split(`${items[2]}\n{"a":${"[".repeat(200)}${"]".repeat(200)}}\n{}`)).toEqual([
-    "too deep",
-    "too deep",
-    "{}",
-  ]);
-});
+  const deep = `${"[".repeat(100_000)}${"]".repeat(100_000)}`;
 
-test("a broken item of an array on one line costs no neighbour its record", () => {
-  const cut = fc
-    .nat()
-    .map((at) => '{"id":0,"a":"x","b":12}'.slice(0, 2 + (at % 20)).replace(/,$/, ""));
-  const broken = fc.oneof(cut, fc.constantFrom('{"a":"say "hi""}', "text", "{id:1}"));
-  const intact = object.map((one) => JSON.stringify({ id: 1, ...one }));
-  fc.assert(
-    fc.property(fc.array(fc.tuple(broken, intact, intact)), (groups) => {
-      expect(split(`[${groups.flat()}]`)).toEqual(groups.flat());
-    }),
-    options,
-  );
+  expect(split(`[${[...items, deep]}]`)).toEqual([...items, deep]);
 });
 
 test("arrays on lines of their own, and text that begins with one, are not taken for one array", () => {
@@ -184,15 +165,18 @@ test("arrays on lines of their own, and text that begins with one, are not taken
     ['[{"a":1},{"a":"x"y","l":[{"b":1},{"b":2},{"b":3}]},{"a":3}]'],
     ['[{"id":1},{"id":2},{"id', "text", "[x]"],
     ['[{"a" b]', "[x]"],
+    ['[INFO] loaded users: [{"id":1},{"id":2},{"id":3}]'],
+    ['[{"id":1},{"id":2},{id:3},{"id":4}]'],
   ])
     expect(split(lines.join("\n"))).toEqual(lines);
 });
 
-test("a body of brackets is given up at once, and a path reads an event once", () => {
-  const before = scanned.bytes;
-  expect(split(`${"[".repeat(1e6)}]`)).toEqual(["too deep"]);
-  expect(scanned.bytes - before).toBeLessThan(10_000);
+test("a body of brackets is soon given up, and a path reads an event once", () => {
+  const start = scanned.bytes;
+  expect(split(`${"[".repeat(16e6)}]`)).toHaveLength(1);
+  expect(scanned.bytes - start).toBeLessThan(3e6);
 
+  const before = scanned.bytes;
   const body = Buffer.from(`${'{"a":'.repeat(15)}"${"x".repeat(1e6)}"${"}".repeat(15)}\n`);
   const whole = { start: 0, end: body.length };
   expect(new Paths(body).keyOf(whole, `${"a.".repeat(15)}b`)).toBeUndefined();

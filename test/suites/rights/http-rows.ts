@@ -177,6 +177,9 @@ const APPENDS = [
   row(`POST ${TOPIC}/produce-ndjson`, PRODUCE, given("1\n2")),
   row(`POST ${TOPIC}/ingest`, PRODUCE, given("1\n2")),
   row(`PUT ${TOPIC}/ingest`, PRODUCE, given("1\n2")),
+  ...["logs", "traces", "metrics"].map((signal) =>
+    row(`POST ${TOPIC}/ingest/v1/${signal}`, PRODUCE, given({})),
+  ),
   row(`POST ${TOPIC}/produce-batch`, PRODUCE, given({ records: [{ value: 1 }] })),
   row(`POST ${TOPIC}/produce-encoded`, PRODUCE, given(ENCODED)),
 ];

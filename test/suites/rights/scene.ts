@@ -45,17 +45,22 @@ export async function send(
   body?: unknown,
 ): Promise<Answer> {
   const left = new AbortController();
+  const isOtlp = path.includes("/ingest/v1/");
   const isRaw = typeof body === "string" || body instanceof Uint8Array;
   const reply = await fetch(url + path, {
     method,
-    headers: { authorization: `Bearer ${token}` },
+    headers: {
+      authorization: `Bearer ${token}`,
+      ...(isOtlp && { "content-type": "application/json" }),
+    },
     signal: left.signal,
     ...(body !== undefined && { body: isRaw ? (body as string) : JSON.stringify(body) }),
   });
   const isJson = reply.headers.get("content-type")?.startsWith("application/json") === true;
   const text = isJson ? await reply.text() : "";
   if (!isJson) left.abort();
-  return { errors: reply.ok ? [] : [isJson ? JSON.parse(text).error : reply.status], text };
+  const codeOf = ({ error, message }) => (isOtlp ? message.split(":")[0] : error);
+  return { errors: reply.ok ? [] : [isJson ? codeOf(JSON.parse(text)) : reply.status], text };
 }
 
 /** A client with its connections, and the names in its requests. */

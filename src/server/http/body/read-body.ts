@@ -212,7 +212,8 @@ export async function readBody(
   if (!packing.ok) return packing;
   const length = declaredLength(request.headers.get("content-length"));
   if (length > bytesMax) return fail(tooLarge("Request body", length, bytesMax));
-  const isWhole = isSmall(length, packing.value);
+  // A shipper repeats a batch over the same slow line, so even a small one must be able to take long.
+  const isWhole = isSmall(length, packing.value) && !isIngest(request.url);
   const refusal = admitBody(account, length, isWhole);
   if (refusal !== undefined) return fail(refusal);
   askForBody(services, request);

@@ -1,4 +1,4 @@
-// Measures the processor time of joins and of a sum by key, and the peak memory of their query process. Several binaries take turns.
+// Measures the processor time of joins, of a sum by key and of a group in SQL, and the peak memory of their query process. Several binaries take turns.
 // Usage: bun bench/queries.ts [--binaries dist/ayder-linux-x64,dist/ayder-0.9.0] [--records 200000,2000000] [--rounds 3] [--only sum]
 
 import { readdirSync, rmSync } from "node:fs";
@@ -24,9 +24,11 @@ const RECORDS = {
   orders: (i: number) =>
     `{"id":"o${i}","user":"u${i % 5000}","sku":"s${i % 200}","qty":${1 + (i % 5)},"price":12.5,"ts":${timeOf(i)},"note":"leave it at the door"}`,
   payments: (i: number) => `{"order_id":"o${i}","cents":1250,"ts":${timeOf(i) + 20_000}}`,
+  logs: (i: number) =>
+    `{"at":"${new Date(timeOf(i)).toISOString()}","service":"svc${i % 12}","level":"info","status":200,"ms":${i % 997},"user":"u${(i * 7919) % 100_000}","message":"GET /api/orders/${i} served"}`,
 };
 
-/** Writes orders and their payments in turns, and then the payments again into the topic `later`. */
+/** Writes orders, their payments and log lines in turns, and then the payments again into the topic `later`. */
 async function fill(binary: string, directory: string, count: number): Promise<void> {
   await using node = await startOwnNode(binary, directory);
   const store = (topic: string, record: (i: number) => string, first: number) =>
@@ -77,6 +79,10 @@ const CASES: Record<string, (node: OwnNode) => Promise<number | undefined>> = {
     const source = { topic: "orders", limit: "all" };
     return (await stream(node, "query", { source, aggregate })).stats?.matched;
   },
+  "group in SQL": async (node) => {
+    const sql = "select service, count(*), avg(ms) from logs group by 1";
+    return (await stream(node, "sql", { sql, records_max: 10_000_000 })).stats?.records;
+  },
 };
 
 const processorMs = (pid: number): number =>
@@ -88,6 +94,7 @@ const processorMs = (pid: number): number =>
 async function measure(binary: string, directory: string, name: string, count: number) {
   await using node = await startOwnNode(binary, directory);
   await stream(node, "query", { source: { topic: "orders", limit: 1 } });
+  if (name.endsWith("SQL")) await stream(node, "sql", { sql: "select 1" });
   const before = processorMs(node.pid);
   const running = CASES[name]?.(node);
   // A large process ends with its query, so it is watched meanwhile.

@@ -120,11 +120,6 @@ export class HttpThread {
     this.#errors = this.#newErrors(config, audit);
     const authority = new Authority(holdersOf(config), undefined, [], config.oidc && this.#oidc);
     this.#shares.configure(authority.sharers);
-    const sendContinue = (request: Request): void => {
-      const client =
-        config.tls === undefined ? this.#server?.requestIP(asReceived(request)) : undefined;
-      if (client) post({ kind: "continue", address: client.address, port: client.port });
-    };
     const wake = (): void => post(0);
     this.#out = new QueueWriter(start.toLog, wake);
     this.#in = new QueueReader(start.toHttp, this.#take, wake);
@@ -157,7 +152,7 @@ export class HttpThread {
       audit,
       errors: this.#errors,
       rerouter: undefined,
-      sendContinue,
+      sendContinue: (request) => this.#sendContinue(request),
       traffic: new Traffic(),
       stats: new HttpStats(new LoopTrace(), (method, path) =>
         this.#shared.countsOf(thread, method, path),
@@ -172,6 +167,12 @@ export class HttpThread {
     this.#post = post;
     this.#requests = new OutgoingRequests(services, this.#out, this.#send);
     if (config.cluster !== undefined) services.rerouter = this.#requests;
+  }
+
+  #sendContinue(request: Request): void {
+    const client =
+      this.#config.tls === undefined ? this.#server?.requestIP(asReceived(request)) : undefined;
+    if (client) this.#post({ kind: "continue", address: client.address, port: client.port });
   }
 
   #newErrors(config: ThreadStart["config"], audit: Audit): ErrorReplies {

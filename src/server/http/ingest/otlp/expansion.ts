@@ -10,8 +10,9 @@ import type { Wire } from "./wires.ts";
 
 /** The most fields and items of one record, resource or scope, which are read without a pause. */
 const VALUES_MAX = 100_000;
-/** Three messages make one level of a nested attribute. */
-const DEPTH_MAX = 300;
+/** Three messages make one level of a nested attribute, and as many can lead to it. */
+const LEVELS_MAX = 100;
+const DEPTH_MAX = 3 * (LEVELS_MAX + 1);
 /** The work between two pauses, in values and in bytes of the request. */
 const [STEP_VALUES, STEP_BYTES] = [20_000, 1 << 19];
 const RUN_CHARS = 1 << 16;
@@ -150,7 +151,7 @@ export class Expansion {
 
   #message(message: Message, depth: number): string {
     if (depth > DEPTH_MAX)
-      throw new SyntaxError(`Values are nested deeper than ${DEPTH_MAX / 3} levels`);
+      throw new SyntaxError(`Values are nested deeper than ${LEVELS_MAX} levels`);
     const wire = this.#wire;
     const frame = wire.open(message, false);
     const values: Values = [];

@@ -8,7 +8,7 @@ import { GROWTH_MAX, type Ingest, turn } from "../ingestion.ts";
 import { Expansion, TooLarge } from "./expansion.ts";
 import type { Signal } from "./messages.ts";
 import { isProtobuf } from "./replies.ts";
-import { BinaryWire, JsonWire } from "./wires.ts";
+import { BinaryWire, JsonWire, type Wire } from "./wires.ts";
 
 /** The records' own members may take so many times the largest body. */
 const HELD_MAX = 4;
@@ -30,7 +30,7 @@ export async function expand(
   const read = async (): Promise<Result<undefined, Refusal>> => {
     let reserved = 0;
     for (const steps = expansion.read(); ; await turn()) {
-      const done = stepOf(steps, signal, wire.at);
+      const done = stepOf(steps, signal, wire);
       if (!done.ok) return done;
       if (expansion.heldBytes > HELD_MAX * bodyBytesMax)
         return fail(beyond("The records", HELD_MAX));
@@ -58,12 +58,12 @@ export async function expand(
 }
 
 /** Returns whether the request is read to its end. */
-function stepOf(steps: Iterator<undefined>, signal: Signal, at: number): Result<boolean, Refusal> {
+function stepOf(steps: Iterator<undefined>, signal: Signal, wire: Wire): Result<boolean, Refusal> {
   try {
     return succeed(steps.next().done === true);
   } catch (error) {
     if (error instanceof TooLarge) return fail(refuse("payload_too_large", error.message));
-    const message = `Body is no export of ${signal} after byte ${at}: ${(error as Error).message}`;
+    const message = `Body is no export of ${signal} at byte ${wire.at}: ${(error as Error).message}`;
     return fail(refuse("invalid_otlp", message));
   }
 }

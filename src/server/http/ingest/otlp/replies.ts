@@ -28,7 +28,7 @@ function replyOf(
 ): Response {
   const isBinary = body instanceof Uint8Array;
   const type = isBinary ? "application/x-protobuf" : "application/json";
-  return new Response(isBinary ? body : JSON.stringify(body), {
+  return new Response(isBinary ? body : `${JSON.stringify(body)}\n`, {
     ...init,
     headers: { ...headers, "content-type": type },
   });

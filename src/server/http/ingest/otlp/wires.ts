@@ -214,6 +214,7 @@ function valueIn(
   const integer = BigInt(isWhole ? text : Number(text));
   const isSigned = kind === "int64" || kind === "sfixed64" || kind === "sint32" || kind === "enum";
   if ((isSigned ? BigInt.asIntN(64, integer) : BigInt.asUintN(64, integer)) !== integer)
-    return undefined;
+    // The SDK for JavaScript calls every whole number an integer.
+    return isSigned && kind !== "enum" && Number.isFinite(Number(text)) ? Number(text) : undefined;
   return kind === "enum" ? Number(integer) : integer;
 }

@@ -54,7 +54,20 @@ test.each([
   ["select user from other where id in (select ms from t where user = 'ann')", undefined],
   ["select items->>0, items[1] from t", undefined],
   ["select json_keys(l) from (select labels from t) u(l)", undefined],
-  ["select labels->>'app' from (select * from t) limit 1", [["a"]]],
+  [
+    "select m.app from (select * rename (labels as m) from t where labels->>'app' = 'a')",
+    undefined,
+  ],
+  ["select labels->>'app' from t union all select 'x'", [["a"], [null], ["x"]]],
+  [
+    "select 1 from (select 1.000000000000000001 n, '1234567890123456790' s) where n = '1.000000000000000002' or s in (5, 1234567890123456789)",
+    [],
+  ],
+  ["select user > '1.5', user between '1.5' and 'z' from t limit 1", [[true, true]]],
+  [
+    "with x as (select true as m) select sum(try_cast(x.m as int)), count(t.m::varchar) from x, t",
+    [[2, 2]],
+  ],
   [
     "select a = 10, a::double = '9.5', d > '2024-04-30 10:00' from (select amount a, day d from t) limit 1",
     [[false, true, true]],
@@ -65,6 +78,10 @@ test.each([
     [["/a"], ["/b"], ["x"]],
   ],
   ["with a as (select items as i, items->>0 as j from t) select i[1], j from a", undefined],
+  [
+    "select (case when ms > 0 then amount end) = 10, day between '2024-05-01 10:00' and current_date from t limit 1",
+    [[false, false]],
+  ],
   ["select max(coalesce(amount, '0')) from t", undefined],
   ["select 1 from t where json_extract(value, '$.user') like 'a%'", undefined],
   ["select max(e.value) from t, json_each(labels) e", undefined],
@@ -84,6 +101,7 @@ test.each([
     "select id from other where id in (select id from t)",
     expect.stringContaining("write its table"),
   ],
+  [1, "with r as (select o.*, 1 as rn from t o) select o.ms from r o where o.rn = 1", [[80]]],
   [1, "select req.user, user, items from t", [[null, null, null]]],
   [2, "select item.sku, items[1].sku from t, unnest(items) as u(item)", []],
   [

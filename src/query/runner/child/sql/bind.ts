@@ -46,16 +46,7 @@ export function bind(
   widenComparisons(statement);
   const sql = textOf(database, statement);
   defineFunctions(database, sql, macros);
-  // A name after its table is surely that table's, and in a subquery the binder would complain of the table instead.
-  const missing = tables.flatMap((table): Missing[] => {
-    const qualified = table.needs.uses.filter(
-      ({ node, steps, isDirect }) => isDirect && (node.column_names?.length ?? 0) > steps.length,
-    );
-    const names = new Set(qualified.map(({ steps: [first = ""] }) => folded(first)));
-    return [...names]
-      .filter((name) => lacks(table, name, keys))
-      .map((name) => ({ table, name, sql: "null" }));
-  });
+  const missing: Missing[] = [];
   let rounds = 0;
   const attempt = (): Result | Refused => {
     for (const [i, table] of tables.entries()) {
@@ -78,23 +69,33 @@ export function bind(
       outcome = retyped(missing, outcome, attempt) ?? raise(explained(outcome, views));
       continue;
     }
-    const table = tables.find(
+    const next = candidatesFor(name, tables).find(
       (one) =>
-        lacks(one, name, keys) &&
-        !missing.some((had) => had.table === one && folded(had.name) === folded(name)),
+        lacks(one.table, one.name, keys) &&
+        !missing.some((had) => had.table === one.table && had.name === one.name),
     );
     const roots = tables.map(({ stage }) => stage.root);
-    if (table === undefined) {
+    if (next === undefined) {
       const isField = tables.length > 0 && !keys.has(folded(name));
       throw isField
         ? absent(name, roots, `$.${written(name)}`)
         : invalid(`No table of this select has the column ${name}`);
     }
-    missing.push({ table, name, sql: "null" });
+    missing.push(next);
     outcome = attempt();
   }
   return { views, result: outcome };
 }
+
+/** The columns that a complaint can be about. In a subquery, the binder complains of the table before a name that it misses. */
+const candidatesFor = (name: string, tables: readonly TableLoader[]): readonly Missing[] =>
+  tables.flatMap((table) =>
+    table.needs.uses
+      .filter(({ node, steps }) =>
+        [steps[0], node.column_names?.[0]].some((step) => folded(step ?? "") === folded(name)),
+      )
+      .map(({ steps: [first = ""] }) => ({ table, name: folded(first), sql: "null" })),
+  );
 
 function raise(error: Error): never {
   throw error;

@@ -116,9 +116,9 @@ export function guardArrows(statement: Node): void {
 
 /** By the constants of a comparison: the types of its other side that would round or cut one of the two, and a type that does not. */
 const WIDENINGS = [
-  { kind: "INTEGER", constant: /^-?\d{1,15}$/, test: "is_text", cast: "as_double" },
-  { kind: "STRING", constant: /^-?\d*\.\d+$/, test: "is_number", cast: "as_double" },
+  { kind: "INTEGER", constant: /^-?\d{1,19}$/, test: "is_text", cast: "as_decimal" },
   { kind: "STRING", constant: /^\d{4}-.*\d:\d/, test: "is_date", cast: "as_time" },
+  { kind: "STRING", constant: /^-?\d*\.\d{1,18}$/, test: "is_coarse", cast: "as_decimal" },
 ] as const;
 
 /** DuckDB converts one side of a comparison to the type of the other, so that `'9.50'` would equal 10. */
@@ -129,17 +129,15 @@ export function widenComparisons(statement: Node): void {
   });
   for (const node of comparisons) {
     const operands = comparedBy(node);
-    const [value, another] = operands.filter((operand) => operand.class !== "CONSTANT");
+    const value = operands.find((operand) => operand.class !== "CONSTANT");
     const widening = WIDENINGS.find(({ kind, constant }) =>
       operands.some((operand) => constant.test(literalOf(operand, kind) ?? "")),
     );
-    const isCopied = (part: Node): boolean =>
-      part.class === "SUBQUERY" || functionOf(part) === "if";
+    // A copy of a subquery would be run too.
     if (
       widening === undefined ||
       value === undefined ||
-      another !== undefined ||
-      contains(value, isCopied)
+      contains(node, (part) => part.class === "SUBQUERY")
     )
       continue;
     const widened = structuredClone(node);

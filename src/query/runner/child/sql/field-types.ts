@@ -95,7 +95,7 @@ export class FieldTypes {
     Node,
     { readonly keys: readonly string[]; readonly shape: Shape; readonly type: Structure }
   >();
-  /** The names of fields without a common type that are converted, and so need their text. */
+  /** The conversions of fields without a common type, which need their text. */
   readonly asText = new Set<Node>();
   readonly #uses: readonly Use[];
   readonly #table: TableLoader;
@@ -133,10 +133,12 @@ export class FieldTypes {
     const kinds = shape.kinds & ~KIND.empty;
     const hasRole = (...roles: readonly Role[]): boolean =>
       ends.some(({ role }) => roles.includes(role));
-    // JSON functions refuse a struct, which has the keys of other records. Only its name tells what else is done with a field.
-    const isRenamed = this.#table.needs.renames || ends.some(({ node }) => node.alias);
+    // JSON functions refuse a struct, which has the keys of other records. Anything else would misread JSON.
     const isJson =
-      (kinds & NESTED) !== 0 && hasRole("json") && !hasRole("other", "order") && !isRenamed;
+      (kinds & NESTED) !== 0 &&
+      hasRole("json") &&
+      !hasRole("other", "order") &&
+      !this.#table.needs.isPassedOn;
     // What is no object has no fields, which matters only to who sees the whole value.
     const isObject = shape.isWhole ? kinds === KIND.object : (kinds & KIND.object) !== 0;
     const struct = isObject && !isJson ? this.#structOf(shape, path) : undefined;
@@ -149,7 +151,8 @@ export class FieldTypes {
     for (const { use, keys } of this.#usesInside(name)) this.#noteInJson(use, shape, path, keys);
     const isMixed = !isItem && (kinds & ~NESTED) !== 0;
     if (isMixed && hasRole("order", "shown", "other")) throw mixed(spelled, shape.examples);
-    for (const { node, role } of isMixed ? ends : []) if (role === "cast") this.asText.add(node);
+    for (const { parent, role } of isMixed ? ends : [])
+      if (role === "cast" && parent) this.asText.add(parent);
     return "JSON";
   }
 

@@ -1,7 +1,7 @@
 // Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
 // each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
 
-import { type Role, roleOf } from "./roles.ts";
+import { isResult, type Role, roleOf } from "./roles.ts";
 import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
 
 const TABLES_MAX = 16;
@@ -15,6 +15,7 @@ export interface Use {
   /** As they are spelled, without the table. The first is empty if an expression precedes the second. */
   readonly steps: readonly string[];
   readonly role: Role;
+  readonly parent: Node | undefined;
   /** Whether the select around it reads this topic itself, and whether it could also mean a column of a select further out. */
   readonly isDirect: boolean;
   readonly mayBeOuter: boolean;
@@ -36,8 +37,8 @@ export interface Needs {
   readonly arrows: Arrow[];
   /** Whether `*` or the like stands for all its columns. */
   isAll: boolean;
-  /** Whether columns get other names by their position. */
-  renames: boolean;
+  /** Whether all its columns go on into other expressions or selects, where they can have other names. */
+  isPassedOn: boolean;
   /** How many records suffice. */
   rowsMax: number;
 }
@@ -49,7 +50,6 @@ export function needsOf(statement: Node): readonly Needs[] {
   walk(statement, (node, around) => reader.takeName(node, around));
   const topics = [...reader.topics.values()];
   for (const topic of topics) {
-    topic.renames = reader.renames;
     // A field is also ordered if its alias is.
     const ordered = new Set(
       topic.uses.filter(({ role }) => role === "order").map(({ steps }) => folded(steps.join())),
@@ -64,10 +64,8 @@ export function needsOf(statement: Node): readonly Needs[] {
 
 class NameReader {
   readonly topics = new Map<string, Needs>();
-  renames = false;
   readonly #topicAt = new Map<Node, Needs>();
-  /** The tables by the names that can qualify a column. */
-  readonly #relations = new Map<string, Node[]>();
+  #hasJsonTables = false;
   /** The parts of the paths of arrows. */
   readonly #taken = new Set<Node>();
   /** Whether the statement gives the name `value` to a column of its own. */
@@ -76,25 +74,25 @@ class NameReader {
   takeRelation(node: Node, around: readonly Node[]): void {
     const defined = node.class ? [node.alias ?? ""] : (node.column_name_alias ?? []);
     const listed = node.cte_map?.map.flatMap(({ value }) => value.aliases ?? []) ?? [];
-    const isListed = node.type !== "TABLE_FUNCTION" && Boolean(node.column_name_alias?.length);
-    this.renames ||= isListed || listed.length > 0 || node.setop_type !== undefined;
     const isInner = around.some((outer) => outer.subquery || outer.cte_map?.map.length);
     this.#definesValue ||= [...(isInner || !node.class ? defined : []), ...listed].some(
       (name) => folded(name) === "value",
     );
-    if (
-      node.class !== undefined ||
-      !/^(?:BASE_TABLE|SUBQUERY|TABLE_FUNCTION)$/.test(node.type ?? "")
-    )
-      return;
-    const name = node.table_name ?? functionOf(node.function);
-    this.#relations.getOrInsert(folded(node.alias || name), []).push(node);
+    this.#hasJsonTables ||= functionOf(node.function).startsWith("json_");
     if (node.type !== "BASE_TABLE") return;
+    const name = node.table_name ?? "";
     const path = node.qualified_name?.path ?? [];
     if (path.length > 1)
       throw invalid(`No such table: ${path.join(".")}. Write a topic name with . in double quotes`);
     if (isDefined(folded(name), around)) return;
-    const fresh = { name, uses: [], arrows: [], isAll: false, renames: false, rowsMax: Infinity };
+    const fresh = {
+      name,
+      uses: [],
+      arrows: [],
+      isAll: false,
+      isPassedOn: false,
+      rowsMax: Infinity,
+    };
     this.#topicAt.set(node, this.topics.getOrInsert(folded(name), fresh));
   }
 
@@ -117,20 +115,22 @@ class NameReader {
     const isStar = node.class === "STAR" || node.class === "POSITIONAL_REFERENCE";
     const isIdle = parent?.null_order !== undefined || around.at(-2)?.subquery_type === "EXISTS";
     const whole = node.type === "PIVOT" || node.column_name_alias?.length ? node : undefined;
-    for (const topic of this.#topicsIn(isStar && !isIdle ? select?.from_table : whole))
+    for (const topic of this.#topicsIn(isStar && !isIdle ? select?.from_table : whole)) {
       topic.isAll = true;
+      topic.isPassedOn ||= !isStar || !isResult(node, around) || Boolean(node.rename_list?.length);
+    }
   }
 
   #takeUse(node: Node, names: readonly string[], around: readonly Node[]): void {
     const [first = "", second] = names;
-    const relations = this.#relations.get(folded(first));
+    const [own = [], ...outer] = node.using_columns?.length ? [sourcesIn(node)] : scopesOf(around);
+    const relations = named(first, [own, ...outer]);
     if (second === undefined)
       for (const topic of relations?.flatMap((one) => this.#topicsIn(one)) ?? [])
-        topic.isAll = true;
+        Object.assign(topic, { isAll: true, isPassedOn: true });
     const isQualified = relations !== undefined && second !== undefined;
     const role = roleOf(node, around);
     if (role === undefined) return;
-    const [own = [], ...outer] = node.using_columns?.length ? [sourcesIn(node)] : scopesOf(around);
     const isInExpression = around.some((one) => one.class === "SUBQUERY");
     const sources = isQualified ? relations : [own, ...outer].flat();
     const isKnown =
@@ -146,6 +146,7 @@ class NameReader {
         node,
         steps,
         role,
+        parent: around.at(-1),
         isDirect,
         mayBeOuter: !isQualified && isInExpression && own.length === 1,
       });
@@ -153,7 +154,14 @@ class NameReader {
     // A table can have the name of one of its objects.
     if (isQualified && relations.some((one) => !one.alias))
       for (const topic of this.topics.values())
-        topic.uses.push({ node, steps: names, role: "count", isDirect: false, mayBeOuter: false });
+        topic.uses.push({
+          node,
+          steps: names,
+          role: "count",
+          parent: undefined,
+          isDirect: false,
+          mayBeOuter: false,
+        });
   }
 
   /** Notes `value->>'a'` or `value->'a'->>'b'`, if `value` is surely that of a topic. */
@@ -166,12 +174,11 @@ class NameReader {
     }
     const names = value?.column_names?.map(folded) ?? [];
     if (value === undefined || names.at(-1) !== "value" || steps.includes(undefined)) return;
-    const relations = names.length === 2 ? this.#relations.get(names[0] ?? "") : undefined;
+    const relations = names.length === 2 ? named(names[0] ?? "", scopesOf(around)) : undefined;
     const from = around.findLast((outer) => outer.from_table)?.from_table;
     const sources = names.length === 1 ? sourcesIn(from) : relations;
     const isSure = (source: Node): boolean =>
-      this.#topicAt.has(source) ||
-      (!this.#definesValue && !this.#relations.values().some((all) => all.some(isJsonTable)));
+      this.#topicAt.has(source) || (!this.#definesValue && !this.#hasJsonTables);
     if (sources === undefined || !sources.every(isSure)) return;
     const direct = sources.every((source) => this.#topicAt.has(source)) ? sources : [];
     const topics = direct.flatMap((source) => this.#topicsIn(source));
@@ -186,7 +193,15 @@ class NameReader {
   }
 }
 
-const isJsonTable = (source: Node): boolean => functionOf(source.function).startsWith("json_");
+/** The source that a name stands for in the nearest scope that has one. */
+const named = (name: string, scopes: readonly (readonly Node[])[]): readonly Node[] | undefined =>
+  scopes
+    .map((sources) =>
+      sources.filter(
+        (one) => folded(one.alias || (one.table_name ?? functionOf(one.function))) === folded(name),
+      ),
+    )
+    .find(({ length }) => length > 0);
 
 /** The sources of the select around a node, and of those further out whose columns it can see. */
 function scopesOf(around: readonly Node[]): readonly (readonly Node[])[] {

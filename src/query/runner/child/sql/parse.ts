@@ -112,8 +112,8 @@ function withArrowsGrouped(tokens: readonly Token[]): readonly Token[] {
   const starts: number[] = [];
   const opened: number[] = [];
   for (const [i, { word }] of tokens.entries()) {
-    if (word === "(" || word === "[") opened.push(i);
-    const own = word === ")" || word === "]" ? (opened.pop() ?? i) : i;
+    if (/^[([{]$/.test(word)) opened.push(i);
+    const own = /^[)\]}]$/.test(word) ? (opened.pop() ?? i) : i;
     const isCall = own < i && tokens[own - 1]?.gap === "" && /^[\p{L}_")\]]/u.test(wordAt(own - 1));
     const isPart = /^(?:\.|::)$/.test(wordAt(own - 1));
     const arrow =

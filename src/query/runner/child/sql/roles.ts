@@ -2,7 +2,7 @@
 
 import { argumentsOf, folded, functionOf, isConversion, literalOf, type Node } from "./tree.ts";
 
-/** `json`: read as JSON. `cast`: converted. `count`: only counted or tested for null. `order`: sorted or compared by size. `shown`: only selected. */
+/** `json`: read as JSON. `cast`: converted. `count`: only counted or tested for null. `order`: sorted or compared by size. `shown`: a column of the result, under its own name. */
 export type Role = "json" | "cast" | "count" | "order" | "shown" | "other";
 
 /** The functions that look into the JSON that is their first argument. */
@@ -32,8 +32,13 @@ export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
     return roleOf(parent, around.slice(0, -1)) === "order" ? "order" : "other";
   const isBySize = /^COMPARE_(?:LESS|GREATER|BETWEEN)/.test(parent?.type ?? "");
   if (isBySize || isSorted(node, parent)) return "order";
-  return parent?.select_list?.includes(node) ? "shown" : "other";
+  return isResult(node, around) && !node.alias ? "shown" : "other";
 }
+
+/** Whether an expression is a column of the statement's result. */
+export const isResult = (node: Node, around: readonly Node[]): boolean =>
+  around.at(-1)?.select_list?.includes(node) === true &&
+  around.slice(0, -1).every((outer, i) => outer.children?.includes(around[i + 1] as Node));
 
 /** Whether an expression is sorted, or the least or the greatest of its values is chosen. */
 export function isSorted(node: Node, parent: Node | undefined): boolean {

@@ -43,6 +43,7 @@ export interface Node {
   limit_type?: string;
   offset?: Node | null;
   replace_list?: unknown[];
+  rename_list?: unknown[];
   cte_map?: { map: { key: string; value: Node }[] };
   cte_name?: string;
   aliases?: string[];

@@ -8,7 +8,16 @@ import type { Macros } from "./functions.ts";
 import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
 import type { Path, Use } from "./needs.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
-import { callOf, folded, invalid, replace, stringOf } from "./tree.ts";
+import {
+  argumentsOf,
+  callOf,
+  folded,
+  invalid,
+  isConversion,
+  type Node,
+  replace,
+  stringOf,
+} from "./tree.ts";
 
 /** A table as a statement sees it. */
 export interface View {
@@ -52,11 +61,21 @@ export function viewOf(table: TableLoader, macros: Macros): View {
     const json = `json_extract(${exact("v::varchar", false, hasLongFraction(shape))}, ${pathOf(keys)})`;
     replace(node, macros.callOf(`from_json(${json}, ${stringOf(JSON.stringify(type))})`, outer));
   }
-  for (const node of types.asText) replace(node, callOf("unquoted", node));
+  for (const conversion of types.asText) convertText(conversion);
   return {
     columns: [...own, ...fields.map(([name, sql]) => [name, sql] as const)],
     types: Object.fromEntries(fields.flatMap(([name, , type]) => kindsOf(stepOf(name), type))),
   };
+}
+
+/** Lets a conversion take the text of a JSON value. Its operand can also be a namesake with a type. */
+function convertText(conversion: Node): void {
+  const operandOf = (node: Node): Node | undefined => node.child ?? argumentsOf(node)[0];
+  const [operand, ofText] = [operandOf(conversion), structuredClone(conversion)];
+  const copy = operandOf(ofText);
+  if (!isConversion(conversion) || operand === undefined || copy === undefined) return;
+  replace(copy, callOf("unquoted", copy));
+  replace(conversion, callOf("if", callOf("is_json", operand), ofText, conversion));
 }
 
 /** The statement that creates a table's view. */

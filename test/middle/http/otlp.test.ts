@@ -148,10 +148,10 @@ test.each([
   ["a deep attribute", logs([{ body: nested(200) }]), "logs", 400, "nested deeper"],
   [
     "a record of too many values",
-    logs([{ attributes: new Array(150_000).fill({}) }]),
+    logs([{ attributes: new Array(250_000).fill({}) }]),
     "logs",
     413,
-    "100000 values",
+    "200000 values",
   ],
   [
     "a large resource for many records",
@@ -172,6 +172,12 @@ test.each([
 
   expect([reply.status, await reply.text()]).toEqual([status, expect.stringContaining(reason)]);
   expect((await call(node.url, "/broker/topics/refused")).status).toBe(404);
+});
+
+test("a record that would outgrow a body in bytes, but not in characters, is not left out", async () => {
+  const service = [attribute("service.name", { stringValue: "\u4e2d".repeat(400_000) })];
+
+  expect((await exported("wide", logs([{}], service))).status).toBe(413);
 });
 
 test("a batch that grows beyond the size of a body is stored whole and in order, and once under an idempotency key", async () => {

@@ -127,8 +127,8 @@ export class Arrivals {
 
   /**
    * Refuses slow bodies that hold `excess` bytes, and returns what they held. Stalled ones go first, and then those that have
-   * come least far: if the furthest went, none might ever finish. It spares a scope within its reserve, and bodies that
-   * would free little.
+   * come least far: the furthest stays while it grows, or none might ever finish. It spares a scope within its reserve, and
+   * bodies that would free little.
    */
   #shed(excess: number): number {
     const slow = Array.from(this.#bodies)
@@ -139,7 +139,9 @@ export class Arrivals {
       });
     const mean = slow.reduce((sum, { held }) => sum + held, 0) / slow.length;
     let freed = 0;
-    for (const { body, held } of slow.sort((one, other) => one.rank - other.rank)) {
+    slow.sort((one, other) => one.rank - other.rank);
+    if ((slow.at(-1)?.rank ?? 0) > 0) slow.pop();
+    for (const { body, held } of slow) {
       if (freed >= excess || held < mean / 2) continue;
       this.#end(body, CROWDED);
       freed += held;

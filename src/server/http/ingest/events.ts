@@ -67,8 +67,9 @@ function* itemsOf(body: Buffer, json: JsonExtent, open: number, close: number): 
   for (let at = json.afterSpace(open + 1); at < close; ) {
     const end = json.endOf(at, close);
     const next = end < 0 ? -1 : json.afterSpace(end);
-    yield placed(event, at, end, next === close || body[next] === COMMA);
-    at = json.afterSpace(next + 1);
+    const after = json.afterSpace(next + 1);
+    yield placed(event, at, end, next === close || (body[next] === COMMA && after < close));
+    at = after;
   }
 }
 

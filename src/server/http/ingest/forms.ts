@@ -24,7 +24,7 @@ const STRUCTURED = /^application\/cloudevents(-batch)?(?![\w-])/i;
 
 /** Formats whose events cannot be found without decoding them. */
 const BINARY =
-  /^(?:image|audio|video)\/|^[^;]*\b(?:msgpack|messagepack|cbor|avro|bson|smile|parquet|thrift|grpc|arrow|snappy|flatbuffers)\b(?![^;]*json)/i;
+  /^(?:image|audio|video)\/|^[^;]*\b(?:msgpack|messagepack|cbor|avro|bson|smile|parquet|thrift|grpc|arrow|snappy|flatbuffers|protobuf|orc|zip|pdf)\b(?![^;]*json)/i;
 const JSON_TYPE = /^application\/json\s*(?:;|$)/i;
 
 /** The form of a request's body. @param signal Set at a path of OTLP. */

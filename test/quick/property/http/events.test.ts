@@ -165,6 +165,7 @@ test("arrays on lines of their own, and text that begins with one, are not taken
     ['[{"a":1},{"a":"x"y","l":[{"b":1},{"b":2},{"b":3}]},{"a":3}]'],
     ['[{"id":1},{"id":2},{"id', "text", "[x]"],
     ['[{"a" b]', "[x]"],
+    ["[1,]"],
     ['[INFO] loaded users: [{"id":1},{"id":2},{"id":3}]'],
     ['[{"id":1},{"id":2},{id:3},{"id":4}]'],
   ])

@@ -3,23 +3,38 @@
 // Each record repeats its resource and its scope, so a batch can grow manyfold. It is therefore held as the own members of its
 // records and the shared members of each batch around them, and `bodies` puts them together a few megabytes at a time. Nothing is
 // stored before the whole request has been read. Its fields can come in any order, so shared members are known only at their end.
+//
+// Texts here have one character for each byte of UTF-8, which saves decoding and encoding them.
 
 import { isUtf8 } from "node:buffer";
-import { BARE, type Field, type Message, SIGNALS, type Signal, type Values } from "./messages.ts";
+import {
+  BARE,
+  type Field,
+  type Message,
+  RESOURCE,
+  SIGNALS,
+  type Signal,
+  type Values,
+} from "./messages.ts";
 import type { Wire } from "./wires.ts";
 
 /** The most fields and items of one record, resource or scope, which are read without a pause. */
-const VALUES_MAX = 100_000;
+const VALUES_MAX = 200_000;
 /** Three messages make one level of a nested attribute, and as many can lead to it. */
 const LEVELS_MAX = 100;
 const DEPTH_MAX = 3 * (LEVELS_MAX + 1);
 /** The work between two pauses, in values and in bytes of the request. */
 const [STEP_VALUES, STEP_BYTES] = [20_000, 1 << 19];
-const RUN_CHARS = 1 << 16;
+const RUN_BYTES = 1 << 16;
 /** What a run or a batch takes besides its text. */
 const OBJECT_BYTES = 100;
-/** So that a body usually makes one part. */
-const BODY_CHARS = 3 << 20;
+/** The size of the bodies, unless one record is larger. */
+export const BODY_BYTES = 2 << 20;
+const NO_MEMBERS = Buffer.alloc(0);
+const RECORD_END = Buffer.from("}\n");
+const NEWLINE = 10;
+const PLAIN = /^[ !#-[\]-~]*$/;
+const SERVICE = '"service.name":';
 const ZEROS = [0, 0n, "", false];
 const NANOS = 1_000_000_000n;
 
@@ -28,13 +43,13 @@ export class TooLarge extends Error {}
 
 /** The members that a message shares among its records. */
 interface Shared {
-  members: string;
+  members: Buffer;
   readonly outer: Shared | undefined;
 }
 
-/** Consecutive records of one message, each on a line. */
+/** Consecutive records of one message, each with a line end. */
 interface Run {
-  readonly lines: string;
+  readonly lines: Buffer;
   readonly count: number;
   readonly longest: number;
   readonly shared: Shared;
@@ -45,21 +60,25 @@ export class Expansion {
   count = 0;
   /** The memory that it takes. */
   heldBytes = 0;
-  /** Whether the request has a field that OTLP lacks. */
-  hasUnknown = false;
+  /** Whether the request or a resource has unknown fields in place of its batches. */
+  isForeign = false;
   readonly #wire: Wire;
   readonly #signal: Signal;
   readonly #runs: Run[] = [];
-  #lines: string[] = [];
-  #chars = 0;
+  readonly #head: Buffer;
+  readonly #recordBytesMax: number;
+  /** The run that is being read. */
+  #run = { lines: "", count: 0, longest: 0 };
   #values = 0;
   #valuesMax = 0;
   #pause = { values: STEP_VALUES, at: STEP_BYTES };
   /** The base64 of the strings that were not UTF-8, since the last message with members. */
   #notText: string[] = [];
-  #second = { number: -1n, text: "" };
+  #second = { start: -NANOS, text: "" };
 
-  constructor(wire: Wire, signal: Signal) {
+  constructor(wire: Wire, signal: Signal, recordBytesMax: number) {
+    this.#head = Buffer.from(`{"signal":"${signal}"`);
+    this.#recordBytesMax = recordBytesMax;
     this.#wire = wire;
     this.#signal = signal;
   }
@@ -69,84 +88,103 @@ export class Expansion {
     return this.#batch(SIGNALS[this.#signal].request, undefined);
   }
 
-  /** About how many bytes all records have, and the longest of them. */
-  measure(): { readonly total: number; readonly longest: number } {
-    const sizes = { total: 0, longest: 0 };
+  /** The bytes of all records. Throws `TooLarge`. */
+  measure(): number {
+    let total = 0;
     for (const { lines, count, longest, shared } of this.#runs) {
-      const more = this.#head.length + tailOf(shared).length;
-      sizes.total += lines.length + count * more;
-      sizes.longest = Math.max(sizes.longest, longest + more);
+      const more = this.#moreBytes(shared);
+      this.#checkSize(longest + more);
+      total += lines.length + count * more;
     }
-    return sizes;
+    return total;
   }
 
-  /** Yields the records as lines of JSON. */
-  *bodies(): Iterable<Buffer> {
-    let [records, chars]: [string[], number] = [[], 0];
+  /** Yields the records as lines of JSON. @param total What `measure` gives. */
+  *bodies(total: number): Iterable<Buffer> {
+    let [body, length] = [Buffer.allocUnsafe(Math.min(total, BODY_BYTES)), 0];
     for (const { lines, shared } of this.#runs) {
-      const [head, tail] = [this.#head, tailOf(shared)];
-      for (const line of lines.split("\n")) {
-        if (chars >= BODY_CHARS) {
-          yield Buffer.from(records.join(""));
-          [records, chars] = [[], 0];
+      const [tail, more] = [tailOf(shared), this.#moreBytes(shared)];
+      for (let start = 0, end = 0; start < lines.length; start = end + 1) {
+        end = lines.indexOf(NEWLINE, start);
+        const size = end + 1 - start + more;
+        if (length + size > body.length) {
+          if (length > 0) yield body.subarray(0, length);
+          [body, length] = [Buffer.allocUnsafe(Math.max(size, BODY_BYTES)), 0];
         }
-        records.push(head, line, tail);
-        chars += head.length + line.length + tail.length;
+        body.set(this.#head, length);
+        lines.copy(body, length + this.#head.length, start, end);
+        body.set(tail, length + size - tail.length);
+        length += size;
       }
     }
-    yield Buffer.from(records.join(""));
+    yield body.subarray(0, length);
   }
 
-  get #head(): string {
-    return `{"signal":"${this.#signal}"`;
+  /** What a record has besides its own members: its signal, the shared members, and its brace. */
+  #moreBytes(shared: Shared | undefined): number {
+    return shared === undefined
+      ? this.#head.length + 1
+      : shared.members.length + this.#moreBytes(shared.outer);
+  }
+
+  #checkSize(bytes: number): void {
+    if (bytes > this.#recordBytesMax)
+      throw new TooLarge("One record would take more than RF_BODY_BYTES_MAX as JSON");
   }
 
   *#batch(message: Message, outer: Shared | undefined): Generator<undefined, undefined> {
     const wire = this.#wire;
     const frame = wire.open(message, outer === undefined);
-    const shared: Shared = { members: "", outer };
+    const shared: Shared = { members: NO_MEMBERS, outer };
     const [values, before]: [Values, number] = [[], this.count];
-    let notText: string[] = [];
+    let [notText, hasUnknown, hasBatches] = ["", false, false];
     for (let field = wire.next(frame); field !== undefined; field = wire.next(frame)) {
       this.#values += 1;
       this.#valuesMax = this.#values + VALUES_MAX;
       const type = typeof field === "string" ? undefined : field.type;
-      if (typeof field === "string") this.hasUnknown ||= field === "unknown";
+      hasBatches ||= field === "nothing" || (typeof type === "object" && type.role !== "value");
+      if (typeof field === "string") hasUnknown ||= field === "unknown";
       else if (typeof type === "object" && type.role === "batch") yield* this.#batch(type, shared);
       else if (typeof type === "object" && type.role === "record")
         this.#add(this.#message(type, 0), shared);
       else {
         this.#take(field, values, 0);
-        if (this.#notText.length > 0) notText = notText.concat(this.#notText.splice(0));
+        for (const text of this.#notText.splice(0)) notText += notText === "" ? text : `,${text}`;
+        this.#checkSize(notText.length);
       }
       if (this.#values < this.#pause.values && wire.at < this.#pause.at) continue;
       this.#pause = { values: this.#values + STEP_VALUES, at: wire.at + STEP_BYTES };
       yield;
     }
     this.#endRun(shared);
+    this.isForeign ||= hasUnknown && !hasBatches && outer?.outer === undefined;
     if (this.count === before) return;
-    shared.members = message.write(
+    const members = message.write(
       values,
       message,
       memberOf(`${message.fields[0]?.name}_`, notText),
     );
+    this.#checkSize(members.length);
+    shared.members = Buffer.from(members, "latin1");
     this.heldBytes += shared.members.length + OBJECT_BYTES;
   }
 
   #add(line: string, shared: Shared): void {
+    const run = this.#run;
+    this.#checkSize(line.length);
     this.count += 1;
-    this.#lines.push(line);
-    this.#chars += line.length;
-    if (this.#chars >= RUN_CHARS) this.#endRun(shared);
+    run.count += 1;
+    run.lines += `${line}\n`;
+    run.longest = Math.max(run.longest, line.length);
+    if (run.lines.length >= RUN_BYTES) this.#endRun(shared);
   }
 
   #endRun(shared: Shared): void {
-    const lines = this.#lines;
-    if (lines.length === 0) return;
-    const longest = lines.reduce((most, { length }) => Math.max(most, length), 0);
-    this.#runs.push({ lines: lines.join("\n"), count: lines.length, longest, shared });
-    this.heldBytes += this.#chars + OBJECT_BYTES;
-    [this.#lines, this.#chars] = [[], 0];
+    const { lines, count, longest } = this.#run;
+    if (count === 0) return;
+    this.#runs.push({ lines: Buffer.from(lines, "latin1"), count, longest, shared });
+    this.heldBytes += lines.length + OBJECT_BYTES;
+    this.#run = { lines: "", count: 0, longest: 0 };
   }
 
   #message(message: Message, depth: number): string {
@@ -159,18 +197,20 @@ export class Expansion {
     for (let field = wire.next(frame); field !== undefined; field = wire.next(frame)) {
       if (++this.#values > this.#valuesMax)
         throw new TooLarge(`A record, resource or scope has more than ${VALUES_MAX} values`);
-      if (typeof field !== "string") this.#take(field, values, depth);
+      const json = typeof field === "string" ? undefined : this.#take(field, values, depth);
+      if (message === RESOURCE && json?.startsWith(SERVICE))
+        values[message.fields.length] ??= json.slice(SERVICE.length);
     }
     const isPlain = this.#notText.length === earlier || BARE.has(message);
     return message.write(
       values,
       message,
-      isPlain ? "" : memberOf("", this.#notText.splice(earlier)),
+      isPlain ? "" : memberOf("", this.#notText.splice(earlier).join()),
     );
   }
 
-  /** Reads the value of a field, or one of its items. */
-  #take(field: Field, values: Values, depth: number): void {
+  /** Reads the value of a field, or one of its items, and returns its JSON. */
+  #take(field: Field, values: Values, depth: number): string | undefined {
     const { type, index } = field;
     const json = typeof type === "object" ? this.#message(type, depth + 1) : this.#scalar(field);
     const earlier = values[index];
@@ -179,8 +219,8 @@ export class Expansion {
       if (earlier !== undefined && typeof type === "object")
         throw new SyntaxError(`Field ${field.name} is repeated`);
       values[index] = json;
-    } else if (earlier === undefined) values[index] = [json as string];
-    else (earlier as string[]).push(json as string);
+    } else values[index] = earlier === undefined ? json : `${earlier},${json}`;
+    return json;
   }
 
   /** Undefined for a zero that counts as absent. */
@@ -200,28 +240,36 @@ export class Expansion {
   }
 
   #string(isKept: boolean): string | undefined {
-    const wire = this.#wire;
-    wire.string();
-    const { bytes, start, end } = wire;
-    if (start === end && !isKept) return undefined;
-    const text = bytes.toString("utf8", start, end);
-    if (text.includes("\ufffd") && !isUtf8(bytes.subarray(start, end)))
-      this.#notText.push(`"${bytes.toString("base64", start, end)}"`);
-    return JSON.stringify(text);
+    const text = this.#wire.string();
+    if (text === "" && !isKept) return undefined;
+    if (PLAIN.test(text)) return `"${text}"`;
+    const bytes = Buffer.from(text, "latin1");
+    if (isUtf8(bytes)) return JSON.stringify(text);
+    // With its base64, it takes at least this much.
+    this.#checkSize(2 * bytes.length);
+    this.#notText.push(`"${bytes.toBase64()}"`);
+    return JSON.stringify(Buffer.from(bytes.toString()).toString("latin1"));
   }
 
   #time(nanos: bigint): string {
-    const number = nanos / NANOS;
-    if (number !== this.#second.number)
-      this.#second = { number, text: new Date(Number(number) * 1000).toISOString().slice(0, 19) };
-    return `"${this.#second.text}.${`${Number(nanos % NANOS)}`.padStart(9, "0")}Z"`;
+    let fraction = Number(nanos - this.#second.start);
+    if (fraction < 0 || fraction >= 1e9) {
+      fraction = Number(nanos % NANOS);
+      const text = new Date(Number(nanos / NANOS) * 1000).toISOString().slice(0, 19);
+      this.#second = { start: nanos - BigInt(fraction), text };
+    }
+    return `"${this.#second.text}.${`${1e9 + fraction}`.slice(1)}Z"`;
   }
 }
 
 /** JSON cannot hold bytes that are not UTF-8, so their strings are also listed in base64. */
-const memberOf = (prefix: string, notText: readonly string[]): string =>
-  notText.length === 0 ? "" : `,"${prefix}not_utf8":[${notText}]`;
+const memberOf = (prefix: string, notText: string): string =>
+  notText === "" ? "" : `,"${prefix}not_utf8":[${notText}]`;
 
 /** The end of a record, from the innermost batch outwards. */
-const tailOf = ({ members, outer }: Shared): string =>
-  members + (outer === undefined ? "}\n" : tailOf(outer));
+function tailOf(innermost: Shared): Buffer {
+  const parts: Buffer[] = [];
+  for (let shared: Shared | undefined = innermost; shared; shared = shared.outer)
+    parts.push(shared.members);
+  return Buffer.concat([...parts, RECORD_END]);
+}

@@ -5,15 +5,13 @@ import { type Refusal, refuse } from "../../../../base/model/errors.ts";
 import { LARGE_BYTES } from "../../../serving/mod.ts";
 import type { HttpServices } from "../../services.ts";
 import { GROWTH_MAX, type Ingest, turn } from "../ingestion.ts";
-import { Expansion, TooLarge } from "./expansion.ts";
+import { BODY_BYTES, Expansion, TooLarge } from "./expansion.ts";
 import type { Signal } from "./messages.ts";
 import { isProtobuf } from "./replies.ts";
 import { BinaryWire, JsonWire, type Wire } from "./wires.ts";
 
 /** The records' own members may take so many times the largest body. */
 const HELD_MAX = 4;
-/** The text of a body that is being put together, and its bytes. */
-const BODY_BYTES = 6 << 20;
 
 /** Reads an export. @param reserve Counts more memory for the request, unless there is no room. */
 export async function expand(
@@ -26,11 +24,11 @@ export async function expand(
   const { bodyBytesMax } = config;
   const wire =
     isProtobuf(request.headers) || body.length === 0 ? new BinaryWire(body) : new JsonWire(body);
-  const expansion = new Expansion(wire, signal);
+  const expansion = new Expansion(wire, signal, bodyBytesMax);
   const read = async (): Promise<Result<undefined, Refusal>> => {
     let reserved = 0;
     for (const steps = expansion.read(); ; await turn()) {
-      const done = stepOf(steps, signal, wire);
+      const done = attempt(() => steps.next().done === true, signal, wire);
       if (!done.ok) return done;
       if (expansion.heldBytes > HELD_MAX * bodyBytesMax)
         return fail(beyond("The records", HELD_MAX));
@@ -41,26 +39,26 @@ export async function expand(
     }
   };
   const outcome = await (body.length > LARGE_BYTES
-    ? memoryGate.run("otlp", scope, 2 * body.length, read)
+    ? memoryGate.run("otlp", scope, 4 * body.length, read)
     : read());
   if (!outcome.ok) return outcome;
   // Unknown fields must be ignored. If there is nothing else, the body is something other than this signal.
-  if (expansion.count === 0 && expansion.hasUnknown)
+  if (expansion.count === 0 && expansion.isForeign)
     return fail(refuse("invalid_otlp", `Body has unknown fields, and no ${signal}`));
-  const { total, longest } = expansion.measure();
-  if (longest > bodyBytesMax) return fail(beyond("One record", 1));
+  const measured = attempt(() => expansion.measure(), signal, wire);
+  if (!measured.ok) return measured;
+  const total = measured.value;
   if (total > GROWTH_MAX * bodyBytesMax)
     return fail(beyond("The records with their resources", GROWTH_MAX));
   const tight = reserve(Math.min(total, BODY_BYTES));
   return tight === undefined
-    ? succeed({ bodies: () => expansion.bodies(), bytes: total })
+    ? succeed({ bodies: () => expansion.bodies(total), bytes: total })
     : fail(tight);
 }
 
-/** Returns whether the request is read to its end. */
-function stepOf(steps: Iterator<undefined>, signal: Signal, wire: Wire): Result<boolean, Refusal> {
+function attempt<T>(step: () => T, signal: Signal, wire: Wire): Result<T, Refusal> {
   try {
-    return succeed(steps.next().done === true);
+    return succeed(step());
   } catch (error) {
     if (error instanceof TooLarge) return fail(refuse("payload_too_large", error.message));
     const message = `Body is no export of ${signal} at byte ${wire.at}: ${(error as Error).message}`;
@@ -71,5 +69,5 @@ function stepOf(steps: Iterator<undefined>, signal: Signal, wire: Wire): Result<
 const beyond = (subject: string, times: number): Refusal =>
   refuse(
     "payload_too_large",
-    `${subject} would take more than ${times > 1 ? `${times} times ` : ""}RF_BODY_BYTES_MAX as JSON: send smaller batches`,
+    `${subject} would take more than ${times} times RF_BODY_BYTES_MAX as JSON: send smaller batches`,
   );

@@ -21,6 +21,8 @@ export type Kind =
 export interface Field {
   readonly number: number;
   readonly name: string;
+  /** Its name as OTLP writes it in JSON, with the colon. */
+  readonly json: Uint8Array;
   /** Its place among the values of its message. */
   readonly index: number;
   readonly type: Kind | Message;
@@ -36,8 +38,8 @@ export interface Field {
   readonly words: readonly string[] | undefined;
 }
 
-/** The JSON of each field, or of its items. */
-export type Values = (string | string[] | undefined)[];
+/** The JSON of each field, or of its items with commas between them. Each character is one byte of UTF-8. */
+export type Values = (string | undefined)[];
 
 /** A message. One that is or contains records gives members without braces, which all of its records get. */
 export interface Message {
@@ -62,9 +64,11 @@ function define(message: Message, specs: readonly Spec[]): Message {
     { as = name, brackets, otherwise, keepsZero = false, words } = {},
   ] of specs) {
     const label = as === "" ? "," : `,"${as}":`;
+    const camel = name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
     const field = {
       number,
       name,
+      json: Buffer.from(`"${camel}":`),
       index: message.fields.length,
       type,
       label,
@@ -75,10 +79,7 @@ function define(message: Message, specs: readonly Spec[]): Message {
     };
     message.fields.push(field);
     message.byNumber[number] = field;
-    message.byName.set(name, field).set(
-      name.replace(/_(.)/g, (_, letter) => letter.toUpperCase()),
-      field,
-    );
+    message.byName.set(name, field).set(camel, field);
   }
   return message;
 }
@@ -89,19 +90,20 @@ const message = (
   ...specs: readonly Spec[]
 ): Message => define({ fields: [], byNumber: [], byName: new Map(), role, write }, specs);
 
-/** The members of a message, each after a comma. */
-function members(values: Values, { fields }: Message, more: string): string {
+/** The members of a message, each after a comma. It only concatenates, which copies nothing. @param open Replaces the first comma. */
+function members(values: Values, { fields }: Message, more: string, open?: string): string {
   let text = "";
-  for (const { index, label, brackets, otherwise } of fields) {
-    const value = values[index] ?? otherwise;
-    if (typeof value === "string") text += label + value;
-    else if (value !== undefined) text += `${label}${brackets?.[0]}${value.join()}${brackets?.[1]}`;
+  for (const { index, label: usual, brackets, otherwise } of fields) {
+    const label = text === "" && open !== undefined ? open + usual.slice(1) : usual;
+    const value = values[index];
+    if (value === undefined) text += otherwise === undefined ? "" : label + otherwise;
+    else text += brackets === undefined ? label + value : label + brackets[0] + value + brackets[1];
   }
   return text + more;
 }
 
 const object = (...specs: readonly Spec[]): Message =>
-  message("value", (values, type, more) => `{${members(values, type, more).slice(1)}}`, ...specs);
+  message("value", (values, type, more) => `${members(values, type, more, "{") || "{"}}`, ...specs);
 const batch = (...specs: readonly Spec[]): Message => message("batch", members, ...specs);
 
 const LIST = { brackets: "[]" } as const;
@@ -110,15 +112,15 @@ const ZERO = { otherwise: "0" } as const;
 const EMPTY = { otherwise: '""' } as const;
 
 /** These give JSON values, and no members. */
-export const ANY_VALUE = message("value", (values) => (values.find(Boolean) as string) ?? "null");
+export const ANY_VALUE = message("value", (values) => values.find(Boolean) ?? "null");
 const KEY_VALUE = message(
   "value",
   ([key = '""', value = "null"]) => `${key}:${value}`,
   [1, "key", "string"],
   [2, "value", ANY_VALUE],
 );
-const ARRAY = message("value", ([items = []]) => `[${items}]`, [1, "values", ANY_VALUE, LIST]);
-const MAP = message("value", ([items = []]) => `{${items}}`, [1, "values", KEY_VALUE, LIST]);
+const ARRAY = message("value", ([items = ""]) => `[${items}]`, [1, "values", ANY_VALUE, LIST]);
+const MAP = message("value", ([items = ""]) => `{${items}}`, [1, "values", KEY_VALUE, LIST]);
 /** The messages that have no members of their own. */
 export const BARE: ReadonlySet<Message> = new Set([ANY_VALUE, KEY_VALUE, ARRAY, MAP]);
 define(ANY_VALUE, [
@@ -155,20 +157,17 @@ const word = (number: number, name: string, words: readonly string[], as = name)
   { as, words, otherwise: `"${words[0]}"` },
 ];
 
-const SERVICE = '"service.name":';
 const ENTITY = object(
   [1, "schema_url", "string"],
   [2, "type", "string"],
   [3, "id_keys", "string", LIST],
   [4, "description_keys", "string", LIST],
 );
-const RESOURCE = message(
+/** Its members are those of its records. The value after its fields is that of its attribute `service.name`. */
+export const RESOURCE = message(
   "value",
-  (values, type, more) => {
-    const service = (values[0] as string[] | undefined)?.find((item) => item.startsWith(SERVICE));
-    const own = members(values, type, more.replace('"', '"resource_'));
-    return `"service":${service?.slice(SERVICE.length) ?? "null"}${own}`;
-  },
+  (values, type, more) =>
+    `"service":${values[type.fields.length] ?? "null"}${members(values, type, more.replace('"', '"resource_'))}`,
   attributes(1, "attributes", "resource"),
   [2, "dropped_attributes_count", "uint32", { as: "resource_dropped_attributes_count" }],
   [3, "entity_refs", ENTITY, { ...LIST, as: "resource_entity_refs" }],

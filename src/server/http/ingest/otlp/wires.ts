@@ -18,16 +18,12 @@ export interface Frame {
 /** A cursor over a body. */
 export interface Wire {
   readonly at: number;
-  /** The bytes of the last string. */
-  readonly bytes: Buffer;
-  start: number;
-  end: number;
   /** Begins the message that is the body, or the value of the current field. */
   open(message: Message, isBody: boolean): Frame;
   /** Goes on to the value of a field, or to its next item. `unknown`: it has passed something else. Undefined: the message has ended. */
   next(frame: Frame): Field | "unknown" | "nothing" | undefined;
-  /** Passes a string, and sets `start` and `end`. */
-  string(): void;
+  /** Passes a string, and returns one character for each of its bytes. */
+  string(): string;
   /** Passes any other value. Bytes come in hex or base64. */
   scalar(kind: Exclude<Kind, "string">, field: Field): string | number | bigint | boolean;
 }
@@ -54,13 +50,14 @@ const mismatch = ({ name }: Field): Error =>
 
 /** Protobuf's binary encoding. */
 export class BinaryWire implements Wire {
-  readonly bytes: Buffer;
-  start = 0;
-  end = 0;
+  readonly #bytes: Buffer;
+  /** The body with one character for each byte, whose parts are taken without a copy. */
+  readonly #text: string;
   readonly #reader: BinaryReader;
 
   constructor(body: Buffer) {
-    this.bytes = body;
+    this.#bytes = body;
+    this.#text = body.toString("latin1");
     this.#reader = new BinaryReader(body);
   }
 
@@ -71,7 +68,7 @@ export class BinaryWire implements Wire {
   open(message: Message, isBody: boolean): Frame {
     return {
       message,
-      end: isBody ? this.bytes.length : this.#endOfValue(),
+      end: isBody ? this.#bytes.length : this.#endOfValue(),
       list: undefined,
       listEnd: 0,
     };
@@ -102,25 +99,26 @@ export class BinaryWire implements Wire {
     return "nothing";
   }
 
-  string(): void {
-    this.end = this.#endOfValue();
-    this.start = this.#reader.pos;
-    this.#reader.pos = this.end;
+  string(): string {
+    const end = this.#endOfValue();
+    const text = this.#text.slice(this.#reader.pos, end);
+    this.#reader.pos = end;
+    return text;
   }
 
   scalar(kind: Exclude<Kind, "string">): string | number | bigint | boolean {
     if (kind === "id" || kind === "bytes") {
-      this.string();
-      return this.bytes.toString(kind === "id" ? "hex" : "base64", this.start, this.end);
+      const { length } = this.string();
+      return this.#bytes.toString(kind === "id" ? "hex" : "base64", this.at - length, this.at);
     }
     if (kind !== "time") return this.#reader[kind === "enum" ? "int32" : kind]();
     this.#reader.pos += 8;
-    return this.bytes.readBigUInt64LE(this.#reader.pos - 8);
+    return this.#bytes.readBigUInt64LE(this.#reader.pos - 8);
   }
 
   #endOfValue(): number {
     const end = this.#reader.uint32() + this.#reader.pos;
-    if (end > this.bytes.length) throw new SyntaxError("Unexpected end");
+    if (end > this.#bytes.length) throw new SyntaxError("Unexpected end");
     return end;
   }
 }
@@ -131,14 +129,13 @@ const DOUBLE = /^(?:-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?|NaN|-?Infinity)$/;
 
 /** Protobuf's JSON as OTLP has it, with ids in hex. */
 export class JsonWire implements Wire {
-  readonly bytes: Buffer;
-  readonly start = 0;
-  end = 0;
+  /** What the scanner has copied last. */
+  readonly #bytes: Buffer;
   readonly #json: JsonScanner;
 
   constructor(body: Buffer) {
-    this.bytes = Buffer.allocUnsafe(body.length);
-    this.#json = new JsonScanner(body, this.bytes);
+    this.#bytes = Buffer.allocUnsafe(body.length);
+    this.#json = new JsonScanner(body, this.#bytes);
   }
 
   get at(): number {
@@ -157,9 +154,7 @@ export class JsonWire implements Wire {
       if (frame.listEnd === 1) json.end();
       return undefined;
     }
-    json.length = 0;
-    json.name();
-    const field = frame.message.byName.get(this.bytes.toString("latin1", 0, json.length));
+    const field = this.#fieldOf(frame.message);
     if (field === undefined || json.peek() === NULL_START) {
       json.skip();
       return field === undefined ? "unknown" : "nothing";
@@ -170,10 +165,20 @@ export class JsonWire implements Wire {
     return field;
   }
 
-  string(): void {
+  string(): string {
     this.#json.length = 0;
     this.#json.text();
-    this.end = this.#json.length;
+    return this.#bytes.toString("latin1", 0, this.#json.length);
+  }
+
+  /** Passes the name of a member, which is usually written just as OTLP has it. */
+  #fieldOf({ fields, byName }: Message): Field | undefined {
+    const json = this.#json;
+    json.peek();
+    json.length = 0;
+    for (const field of fields) if (json.passIf(field.json)) return field;
+    json.name();
+    return byName.get(this.#bytes.toString("latin1", 0, json.length));
   }
 
   scalar(kind: Exclude<Kind, "string">, field: Field): string | number | bigint | boolean {
@@ -185,7 +190,7 @@ export class JsonWire implements Wire {
     const isBytes = kind === "id" || kind === "bytes";
     const text =
       isBytes || json.length <= NUMBER_BYTES_MAX
-        ? this.bytes.toString("latin1", 0, json.length)
+        ? this.#bytes.toString("latin1", 0, json.length)
         : "";
     const value = isBytes && !isString ? undefined : valueIn(text, kind, field);
     if (value === undefined) throw mismatch(field);
@@ -209,9 +214,10 @@ function valueIn(
     const number = words.indexOf(text.slice(text.lastIndexOf("_") + 1).toLowerCase());
     return number < 0 ? undefined : number;
   }
-  const isWhole = /^-?\d+$/.test(text);
-  if (!isWhole && !(DOUBLE.test(text) && Number.isInteger(Number(text)))) return undefined;
-  const integer = BigInt(isWhole ? text : Number(text));
+  const digits = /^(-?\d+)(?:\.0+)?$/.exec(text)?.[1];
+  if (digits === undefined && !(DOUBLE.test(text) && Number.isInteger(Number(text))))
+    return undefined;
+  const integer = BigInt(digits ?? Number(text));
   const isSigned = kind === "int64" || kind === "sfixed64" || kind === "sint32" || kind === "enum";
   if ((isSigned ? BigInt.asIntN(64, integer) : BigInt.asUintN(64, integer)) !== integer)
     // The SDK for JavaScript calls every whole number an integer.

@@ -146,15 +146,21 @@ export class Expansion {
       if (typeof field === "string") hasUnknown ||= field === "unknown";
       else if (typeof type === "object" && type.role === "batch") yield* this.#batch(type, shared);
       else if (typeof type === "object" && type.role === "record")
-        this.#add(this.#message(type, 0), shared);
+        this.#add(this.#message(type, 0));
       else {
         this.#take(field, values, 0);
         for (const text of this.#notText.splice(0)) notText += notText === "" ? text : `,${text}`;
         this.#checkSize(notText.length);
       }
-      if (this.#values < this.#pause.values && wire.at < this.#pause.at) continue;
-      this.#pause = { values: this.#values + STEP_VALUES, at: wire.at + STEP_BYTES };
-      yield;
+      const isDue = this.#values >= this.#pause.values || wire.at >= this.#pause.at;
+      if (isDue) {
+        this.#pause = { values: this.#values + STEP_VALUES, at: wire.at + STEP_BYTES };
+        yield;
+      }
+      if (this.#run.lines.length < RUN_BYTES) continue;
+      const isLarge = this.#run.lines.length > STEP_BYTES;
+      this.#endRun(shared);
+      if (isLarge) yield;
     }
     this.#endRun(shared);
     this.isForeign ||= hasUnknown && !hasBatches && outer?.outer === undefined;
@@ -169,14 +175,13 @@ export class Expansion {
     this.heldBytes += shared.members.length + OBJECT_BYTES;
   }
 
-  #add(line: string, shared: Shared): void {
+  #add(line: string): void {
     const run = this.#run;
     this.#checkSize(line.length);
     this.count += 1;
     run.count += 1;
     run.lines += `${line}\n`;
     run.longest = Math.max(run.longest, line.length);
-    if (run.lines.length >= RUN_BYTES) this.#endRun(shared);
   }
 
   #endRun(shared: Shared): void {
@@ -244,11 +249,21 @@ export class Expansion {
     if (text === "" && !isKept) return undefined;
     if (PLAIN.test(text)) return `"${text}"`;
     const bytes = Buffer.from(text, "latin1");
-    if (isUtf8(bytes)) return JSON.stringify(text);
+    if (isUtf8(bytes)) return this.#escaped(text);
     // With its base64, it takes at least this much.
     this.#checkSize(2 * bytes.length);
     this.#notText.push(`"${bytes.toBase64()}"`);
-    return JSON.stringify(Buffer.from(bytes.toString()).toString("latin1"));
+    return this.#escaped(Buffer.from(bytes.toString()).toString("latin1"));
+  }
+
+  /** Escapes can make a string six times as long, so it is measured as it grows. */
+  #escaped(text: string): string {
+    let json = "";
+    for (let at = 0; at < text.length; at += STEP_BYTES) {
+      json += JSON.stringify(text.slice(at, at + STEP_BYTES)).slice(1, -1);
+      this.#checkSize(json.length);
+    }
+    return `"${json}"`;
   }
 
   #time(nanos: bigint): string {

@@ -1,5 +1,6 @@
 // Expands the body of an export into records, within the limits of memory and beside the node's other work.
 
+import { relieveMemory } from "../../../../base/lib/collector.ts";
 import { fail, type Result, succeed } from "../../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../../base/model/errors.ts";
 import { LARGE_BYTES } from "../../../serving/mod.ts";
@@ -27,6 +28,7 @@ export async function expand(
   const expansion = new Expansion(wire, signal, bodyBytesMax);
   const read = async (): Promise<Result<undefined, Refusal>> => {
     let reserved = 0;
+    if (body.length > LARGE_BYTES) await turn();
     for (const steps = expansion.read(); ; await turn()) {
       const done = attempt(() => steps.next().done === true, signal, wire);
       if (!done.ok) return done;
@@ -34,6 +36,7 @@ export async function expand(
         return fail(beyond("The records", HELD_MAX));
       const tight = reserve(expansion.heldBytes - reserved);
       reserved = expansion.heldBytes;
+      if (reserved > LARGE_BYTES) relieveMemory();
       if (tight !== undefined) return fail(tight);
       if (done.value) return succeed(undefined);
     }

@@ -72,16 +72,37 @@ test("a log record stands alone, also if its resource comes after it, and SQL re
   ]);
 });
 
-test("a string that is not UTF-8 keeps its bytes", async () => {
-  await exported(
-    "latin",
-    field(1, field(2, field(2, field(5, field(1, Buffer.from("K\xf6ln", "latin1")))))),
-  );
+test("strings that are not UTF-8 keep their bytes, and stay apart as keys", async () => {
+  const pair = (key, text) =>
+    field(6, field(1, Buffer.from(key, "latin1")), field(2, field(1, Buffer.from(text, "latin1"))));
+  await exported("latin", field(1, field(2, field(2, pair("\xf6", "K\xf6ln"), pair("\xfc", "b")))));
 
-  expect(JSON.parse((await values("latin"))[0])).toMatchObject({
-    body: "K\ufffdln",
-    not_utf8: ["S/Zsbg=="],
-    service: null,
+  expect(JSON.parse((await values("latin"))[0]).attributes).toEqual({
+    "\ufffd [base64:9g==]": "K\ufffdln [base64:S/Zsbg==]",
+    "\ufffd [base64:/A==]": "b",
+  });
+});
+
+test("an integer is exact in any notation", async () => {
+  const texts = ["18446744073709551615", "9007199254740993e0", "-1.5e1", "1200e-2", "1e+300"];
+  await exported("integers", logs(texts.map((intValue) => ({ body: { intValue } }))));
+
+  expect((await values("integers")).map((line) => /"body":([^,]+)/.exec(line)[1])).toEqual([
+    "18446744073709551615",
+    "9007199254740993",
+    "-15",
+    "12",
+    "1e+300",
+  ]);
+});
+
+test("the reply warns of unknown fields that may hold records", async () => {
+  const body = logs([{}]);
+  body.resourceLogs.push({ instrumentationLibraryLogs: [{ logRecords: [{}] }] });
+
+  expect((await (await exported("older", body)).json()).partialSuccess).toEqual({
+    rejectedLogRecords: "0",
+    errorMessage: "1 unknown field beside the events ignored",
   });
 });
 
@@ -137,6 +158,21 @@ const huge = [attribute("a", { stringValue: "x".repeat(1 << 20) })];
 
 test.each([
   ["another signal", logs([{}]), "traces", 400, "no traces"],
+  [
+    "a list under another name",
+    { resourceLogs: [{ scopeLogs: [{ logs: [{}] }] }] },
+    "logs",
+    400,
+    "no logs",
+  ],
+  [
+    "a value of two types",
+    logs([{ body: { stringValue: "a", intValue: 1 } }]),
+    "logs",
+    400,
+    "two types",
+  ],
+  ["half a byte", logs([{ body: { bytesValue: "A" } }]), "logs", 400, "base64"],
   ["a plain event", { level: "info" }, "logs", 400, "no logs"],
   [
     "a wrong value after a good record",

@@ -12,8 +12,8 @@ import type { Account, Admission, Alarms } from "../../serving/mod.ts";
 const SLOW_MS = 1000;
 /** A slow body counts as at least one in so many, which bounds the slots and connections of small ones. */
 const SLOW_BODIES_MAX = 4096;
-/** A body has stalled if it has not grown by this factor for so long. */
-const GROWTH = 17 / 16;
+/** A body has stalled if it has not grown by so much for so long. */
+const GROWTH_BYTES = 16 << 10;
 const STALL_MS = 5000;
 
 /** The refusal of a request body that has fallen silent. Nothing of it was stored, so the client can retry safely. */
@@ -109,7 +109,7 @@ export class Arrivals {
     const ageMs = progress.ageMs + limits.ALARM_TICK_MS;
     progress.ageMs = ageMs;
     if (bytes > progress.heardBytes) [progress.heardMs, progress.heardBytes] = [ageMs, bytes];
-    if (bytes > GROWTH * progress.grownBytes)
+    if (bytes >= progress.grownBytes + GROWTH_BYTES)
       [progress.grownMs, progress.grownBytes] = [ageMs, bytes];
     if (ageMs < SLOW_MS) return undefined;
     if (this.isStopping) return STOPPING;

@@ -33,6 +33,8 @@ export interface Ingest extends Source {
   readonly partition: number;
   readonly idempotencyKey: Uint8Array | undefined;
   readonly failsOnError: boolean;
+  /** Of OTLP: the unknown fields that may have held events. */
+  readonly unknown?: number;
   readonly ack: Ack;
   readonly timeoutMs: number;
 }
@@ -212,7 +214,7 @@ export class Ingestion {
   }
 
   #reply(more: string): Result<Response, Refusal> {
-    const { items, keyField, request, sender, signal } = this.#ingest;
+    const { items, keyField, request, sender, signal, unknown = 0 } = this.#ingest;
     const { count, skipped, withoutKey, withoutList } = this.#sums;
     const { fields, message } = this.#refusal ?? {};
     const leftOut = `${counted(skipped, "event")} left out, first number ${fields?.["event"]}: ${message}`;
@@ -227,6 +229,7 @@ export class Ingestion {
     if (skipped > 0 && count === 0) return fail(refuse("nothing_stored", leftOut, { skipped }));
     const warnings = [
       ...(skipped > 0 ? [leftOut] : []),
+      ...(unknown > 0 ? [`${counted(unknown, "unknown field")} beside the events ignored`] : []),
       ...(withoutList > 0
         ? [`${counted(withoutList, "value")} without the list ${items}, each taken as one event`]
         : []),

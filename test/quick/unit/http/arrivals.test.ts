@@ -107,6 +107,20 @@ test("beyond half of the memory, stalled bodies go first, and then those that ha
   expect(outcomes([tiny, ...moving])).toEqual(["arriving", "arriving", "overloaded", "arriving"]);
 });
 
+test("the furthest body stays for as long as it grows steadily", async () => {
+  const { pass, begin } = thread();
+  const steady = begin(7 * MIB);
+  for (let second = 0; second < 20; second++) {
+    await pass(1000);
+    steady.send(10_000);
+  }
+
+  const others = [6, 5].map((mib) => begin(mib * MIB));
+  await pass(1000);
+
+  expect(outcomes([steady, ...others])).toEqual(["arriving", "arriving", "overloaded"]);
+});
+
 test("the bound holds over all threads, and spares a scope within its reserve", async () => {
   const scopes = ["a.*", "b.*"];
   const main = thread(scopes);

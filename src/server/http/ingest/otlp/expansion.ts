@@ -8,7 +8,6 @@
 
 import { isUtf8 } from "node:buffer";
 import {
-  BARE,
   type Field,
   type Message,
   RESOURCE,
@@ -60,8 +59,8 @@ export class Expansion {
   count = 0;
   /** The memory that it takes. */
   heldBytes = 0;
-  /** Whether the request or a resource has unknown fields in place of its batches. */
-  isForeign = false;
+  /** The unknown fields outside of records, resources and scopes. They may hold records. */
+  unknown = 0;
   readonly #wire: Wire;
   readonly #signal: Signal;
   readonly #runs: Run[] = [];
@@ -72,8 +71,6 @@ export class Expansion {
   #values = 0;
   #valuesMax = 0;
   #pause = { values: STEP_VALUES, at: STEP_BYTES };
-  /** The base64 of the strings that were not UTF-8, since the last message with members. */
-  #notText: string[] = [];
   #second = { start: -NANOS, text: "" };
 
   constructor(wire: Wire, signal: Signal, recordBytesMax: number) {
@@ -137,21 +134,15 @@ export class Expansion {
     const frame = wire.open(message, outer === undefined);
     const shared: Shared = { members: NO_MEMBERS, outer };
     const [values, before]: [Values, number] = [[], this.count];
-    let [notText, hasUnknown, hasBatches] = ["", false, false];
     for (let field = wire.next(frame); field !== undefined; field = wire.next(frame)) {
       this.#values += 1;
       this.#valuesMax = this.#values + VALUES_MAX;
       const type = typeof field === "string" ? undefined : field.type;
-      hasBatches ||= field === "nothing" || (typeof type === "object" && type.role !== "value");
-      if (typeof field === "string") hasUnknown ||= field === "unknown";
+      if (typeof field === "string") this.unknown += Number(field === "unknown");
       else if (typeof type === "object" && type.role === "batch") yield* this.#batch(type, shared);
       else if (typeof type === "object" && type.role === "record")
         this.#add(this.#message(type, 0));
-      else {
-        this.#take(field, values, 0);
-        for (const text of this.#notText.splice(0)) notText += notText === "" ? text : `,${text}`;
-        this.#checkSize(notText.length);
-      }
+      else this.#take(field, values, 0);
       const isDue = this.#values >= this.#pause.values || wire.at >= this.#pause.at;
       if (isDue) {
         this.#pause = { values: this.#values + STEP_VALUES, at: wire.at + STEP_BYTES };
@@ -163,13 +154,8 @@ export class Expansion {
       if (isLarge) yield;
     }
     this.#endRun(shared);
-    this.isForeign ||= hasUnknown && !hasBatches && outer?.outer === undefined;
     if (this.count === before) return;
-    const members = message.write(
-      values,
-      message,
-      memberOf(`${message.fields[0]?.name}_`, notText),
-    );
+    const members = message.write(values, message);
     this.#checkSize(members.length);
     shared.members = Buffer.from(members, "latin1");
     this.heldBytes += shared.members.length + OBJECT_BYTES;
@@ -198,7 +184,6 @@ export class Expansion {
     const wire = this.#wire;
     const frame = wire.open(message, false);
     const values: Values = [];
-    const earlier = this.#notText.length;
     for (let field = wire.next(frame); field !== undefined; field = wire.next(frame)) {
       if (++this.#values > this.#valuesMax)
         throw new TooLarge(`A record, resource or scope has more than ${VALUES_MAX} values`);
@@ -206,12 +191,7 @@ export class Expansion {
       if (message === RESOURCE && json?.startsWith(SERVICE))
         values[message.fields.length] ??= json.slice(SERVICE.length);
     }
-    const isPlain = this.#notText.length === earlier || BARE.has(message);
-    return message.write(
-      values,
-      message,
-      isPlain ? "" : memberOf("", this.#notText.splice(earlier).join()),
-    );
+    return message.write(values, message);
   }
 
   /** Reads the value of a field, or one of its items, and returns its JSON. */
@@ -250,10 +230,10 @@ export class Expansion {
     if (PLAIN.test(text)) return `"${text}"`;
     const bytes = Buffer.from(text, "latin1");
     if (isUtf8(bytes)) return this.#escaped(text);
-    // With its base64, it takes at least this much.
+    // JSON cannot hold such bytes. With their base64, they take at least this much.
     this.#checkSize(2 * bytes.length);
-    this.#notText.push(`"${bytes.toBase64()}"`);
-    return this.#escaped(Buffer.from(bytes.toString()).toString("latin1"));
+    const readable = Buffer.from(bytes.toString()).toString("latin1");
+    return this.#escaped(`${readable} [base64:${bytes.toBase64()}]`);
   }
 
   /** Escapes can make a string six times as long, so it is measured as it grows. */
@@ -276,10 +256,6 @@ export class Expansion {
     return `"${this.#second.text}.${`${1e9 + fraction}`.slice(1)}Z"`;
   }
 }
-
-/** JSON cannot hold bytes that are not UTF-8, so their strings are also listed in base64. */
-const memberOf = (prefix: string, notText: string): string =>
-  notText === "" ? "" : `,"${prefix}not_utf8":[${notText}]`;
 
 /** The end of a record, from the innermost batch outwards. */
 function tailOf(innermost: Shared): Buffer {

@@ -21,7 +21,7 @@ export async function expand(
   signal: Signal,
   body: Buffer,
   reserve: (bytes: number) => Refusal | undefined,
-): Promise<Result<Pick<Ingest, "bodies" | "bytes">, Refusal>> {
+): Promise<Result<Pick<Ingest, "bodies" | "bytes" | "unknown">, Refusal>> {
   const { bodyBytesMax } = config;
   const wire =
     isProtobuf(request.headers) || body.length === 0 ? new BinaryWire(body) : new JsonWire(body);
@@ -46,7 +46,7 @@ export async function expand(
     : read());
   if (!outcome.ok) return outcome;
   // Unknown fields must be ignored. If there is nothing else, the body is something other than this signal.
-  if (expansion.count === 0 && expansion.isForeign)
+  if (expansion.count === 0 && expansion.unknown > 0)
     return fail(refuse("invalid_otlp", `Body has unknown fields, and no ${signal}`));
   const measured = attempt(() => expansion.measure(), signal, wire);
   if (!measured.ok) return measured;
@@ -55,7 +55,7 @@ export async function expand(
     return fail(beyond("The records with their resources", GROWTH_MAX));
   const tight = reserve(Math.min(total, BODY_BYTES));
   return tight === undefined
-    ? succeed({ bodies: () => expansion.bodies(total), bytes: total })
+    ? succeed({ bodies: () => expansion.bodies(total), bytes: total, unknown: expansion.unknown })
     : fail(tight);
 }
 

@@ -47,8 +47,7 @@ export interface Message {
   readonly byNumber: (Field | undefined)[];
   readonly byName: Map<string, Field>;
   readonly role: "value" | "record" | "batch";
-  /** @param more Further members, each after a comma. */
-  readonly write: (values: Values, message: Message, more: string) => string;
+  readonly write: (values: Values, message: Message) => string;
 }
 
 type Options = Partial<Pick<Field, "brackets" | "otherwise" | "keepsZero" | "words">> & {
@@ -91,7 +90,7 @@ const message = (
 ): Message => define({ fields: [], byNumber: [], byName: new Map(), role, write }, specs);
 
 /** The members of a message, each after a comma. It only concatenates, which copies nothing. @param open Replaces the first comma. */
-function members(values: Values, { fields }: Message, more: string, open?: string): string {
+function members(values: Values, { fields }: Message, open?: string): string {
   let text = "";
   for (const { index, label: usual, brackets, otherwise } of fields) {
     const label = text === "" && open !== undefined ? open + usual.slice(1) : usual;
@@ -99,11 +98,11 @@ function members(values: Values, { fields }: Message, more: string, open?: strin
     if (value === undefined) text += otherwise === undefined ? "" : label + otherwise;
     else text += brackets === undefined ? label + value : label + brackets[0] + value + brackets[1];
   }
-  return text + more;
+  return text;
 }
 
 const object = (...specs: readonly Spec[]): Message =>
-  message("value", (values, type, more) => `${members(values, type, more, "{") || "{"}}`, ...specs);
+  message("value", (values, type) => `${members(values, type, "{") || "{"}}`, ...specs);
 const batch = (...specs: readonly Spec[]): Message => message("batch", members, ...specs);
 
 const LIST = { brackets: "[]" } as const;
@@ -112,7 +111,10 @@ const ZERO = { otherwise: "0" } as const;
 const EMPTY = { otherwise: '""' } as const;
 
 /** These give JSON values, and no members. */
-export const ANY_VALUE = message("value", (values) => values.find(Boolean) ?? "null");
+const ANY_VALUE = message("value", (values) => {
+  if (values.find(Boolean) !== values.at(-1)) throw new SyntaxError("A value has two types");
+  return values.at(-1) ?? "null";
+});
 const KEY_VALUE = message(
   "value",
   ([key = '""', value = "null"]) => `${key}:${value}`,
@@ -121,8 +123,6 @@ const KEY_VALUE = message(
 );
 const ARRAY = message("value", ([items = ""]) => `[${items}]`, [1, "values", ANY_VALUE, LIST]);
 const MAP = message("value", ([items = ""]) => `{${items}}`, [1, "values", KEY_VALUE, LIST]);
-/** The messages that have no members of their own. */
-export const BARE: ReadonlySet<Message> = new Set([ANY_VALUE, KEY_VALUE, ARRAY, MAP]);
 define(ANY_VALUE, [
   [1, "string_value", "string", KEPT],
   [2, "bool_value", "bool", KEPT],
@@ -166,8 +166,7 @@ const ENTITY = object(
 /** Its members are those of its records. The value after its fields is that of its attribute `service.name`. */
 export const RESOURCE = message(
   "value",
-  (values, type, more) =>
-    `"service":${values[type.fields.length] ?? "null"}${members(values, type, more.replace('"', '"resource_'))}`,
+  (values, type) => `"service":${values[type.fields.length] ?? "null"}${members(values, type)}`,
   attributes(1, "attributes", "resource"),
   [2, "dropped_attributes_count", "uint32", { as: "resource_dropped_attributes_count" }],
   [3, "entity_refs", ENTITY, { ...LIST, as: "resource_entity_refs" }],
@@ -200,10 +199,10 @@ const SEVERITIES = ["trace", "debug", "info", "warn", "error", "fatal"].flatMap(
 
 const LOG = message(
   "record",
-  (values, type, more) => {
+  (values, type) => {
     // A log file has no time of its own, unless the sender parses its lines.
     values[0] ??= values[1];
-    return members(values, type, more);
+    return members(values, type);
   },
   time(1),
   time(11, "observed_time"),
@@ -322,7 +321,7 @@ const data = (number: number, name: string, points: Message, ...specs: readonly 
   name,
   message(
     "batch",
-    (values, type, more) => `,"type":"${name}"${members(values, type, more)}`,
+    (values, type) => `,"type":"${name}"${members(values, type)}`,
     [1, "data_points", points, LIST],
     ...specs,
   ),

@@ -125,7 +125,8 @@ export class BinaryWire implements Wire {
 
 const NULL_START = 110;
 const NUMBER_BYTES_MAX = 400;
-const DOUBLE = /^(?:-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?|NaN|-?Infinity)$/;
+const NUMBER = /^(-?\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
+const NOT_FINITE = /^(?:NaN|-?Infinity)$/;
 
 /** Protobuf's JSON as OTLP has it, with ids in hex. */
 export class JsonWire implements Wire {
@@ -207,20 +208,33 @@ function valueIn(
   if (kind === "id")
     return /^[\da-f]*$/i.test(text) && text.length % 2 === 0 ? text.toLowerCase() : undefined;
   if (kind === "bytes")
-    return /^[\w+/-]*=?=?$/.test(text) ? Buffer.from(text, "base64").toBase64() : undefined;
+    return Uint8Array.fromBase64(text, {
+      alphabet: /[-_]/.test(text) ? "base64url" : "base64",
+    }).toBase64();
   if (kind === "bool") return text === "true" || (text === "false" ? false : undefined);
-  if (kind === "double") return DOUBLE.test(text) ? Number(text) : undefined;
+  if (kind === "double")
+    return NUMBER.test(text) || NOT_FINITE.test(text) ? Number(text) : undefined;
   if (kind === "enum" && /^[A-Z]/.test(text)) {
     const number = words.indexOf(text.slice(text.lastIndexOf("_") + 1).toLowerCase());
     return number < 0 ? undefined : number;
   }
-  const digits = /^(-?\d+)(?:\.0+)?$/.exec(text)?.[1];
-  if (digits === undefined && !(DOUBLE.test(text) && Number.isInteger(Number(text))))
-    return undefined;
-  const integer = BigInt(digits ?? Number(text));
-  const isSigned = kind === "int64" || kind === "sfixed64" || kind === "sint32" || kind === "enum";
-  if ((isSigned ? BigInt.asIntN(64, integer) : BigInt.asUintN(64, integer)) !== integer)
-    // The SDK for JavaScript calls every whole number an integer.
-    return isSigned && kind !== "enum" && Number.isFinite(Number(text)) ? Number(text) : undefined;
-  return kind === "enum" ? Number(integer) : integer;
+  const integer = integerIn(text);
+  if (integer === undefined) return undefined;
+  if (kind === "enum") return BigInt.asIntN(32, integer) === integer ? Number(integer) : undefined;
+  if (kind !== "int64" && kind !== "sfixed64" && kind !== "sint32")
+    return BigInt.asUintN(64, integer) === integer ? integer : undefined;
+  // The SDK for JavaScript calls every whole number an integer, even 1e+300.
+  return text.includes("e") && `${Number(text)}` === text ? Number(text) : integer;
+}
+
+/** The exact value of a number in any of JSON's notations, if it is whole. */
+function integerIn(text: string): bigint | undefined {
+  const [, whole, fraction = "", exponent = 0] = NUMBER.exec(text) ?? [];
+  const shift = Number(exponent) - fraction.length;
+  if (whole === undefined || Math.abs(shift) > NUMBER_BYTES_MAX) return undefined;
+  const digits = BigInt(whole + fraction);
+  if (shift === 0) return digits;
+  const power = 10n ** BigInt(Math.abs(shift));
+  if (shift > 0) return digits * power;
+  return digits % power === 0n ? digits / power : undefined;
 }

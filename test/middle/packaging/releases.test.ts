@@ -127,9 +127,9 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
 
     test("every route, parameter, body member and reply field still exists", async () => {
       // Every change is strict, and takes the parameter without listing it. Ingest refuses a repeat that differs.
-      // No node is at a level at which it would answer `upgrade_pending`.
+      // No node is at a level at which it would answer `upgrade_pending`. SQL has errors in place of its optional warnings.
       const dropped =
-        /^(post|put|delete) \S+ query strict\b|\/ingest reply .*\.differs$|=upgrade_pending$/;
+        /^(post|put|delete) \S+ query strict\b|\/ingest reply .*\.differs$|=upgrade_pending$|\/sql reply .*\.warnings/;
       await ask(current.url, "/broker/retention?strict=1", { topic: "*", ttl_ms: 0 });
       expectAll(
         names.http.filter((name) => !dropped.test(name)),

@@ -37,9 +37,27 @@ export interface Output {
   readonly isTerminal: boolean;
 }
 
+/** What `inOneWrite` has gathered so far. */
+let gathered: (string | Uint8Array)[] | undefined;
+
+/** Runs `print`, and writes all that it prints at once: a system call for each line costs more than the line. */
+export function inOneWrite(print: () => void): void {
+  const parts: typeof gathered = [];
+  gathered = parts;
+  try {
+    print();
+  } finally {
+    gathered = undefined;
+    const sink = new Bun.ArrayBufferSink();
+    for (const part of parts) sink.write(part);
+    emit(new Uint8Array(sink.end()));
+  }
+}
+
 /** Writes to standard output synchronously. Exits the process when the pipe's reader is gone, as in `ayder tail t | head -1`. */
 export function emit(content: string | Uint8Array): void {
-  let rest = Buffer.from(content);
+  if (gathered?.push(content)) return;
+  let rest = typeof content === "string" ? Buffer.from(content) : content;
   while (rest.length > 0) {
     try {
       rest = rest.subarray(writeSync(1, rest));
@@ -89,7 +107,7 @@ export function escapingOutput(output: Output): Output {
 /** Writes the bytes of a value, and then `ending`. A terminal gets them as one line of an `escapingOutput`. */
 export function printBytes(output: Output, bytes: Buffer, ending: "" | "\n"): void {
   if (output.isTerminal) output.print(bytes.toString());
-  else emit(Buffer.concat([bytes, Buffer.from(ending)]));
+  else for (const part of [bytes, ending]) emit(part);
 }
 
 /** A cell of a table that is printed on a terminal. Numbers are aligned to the right. */

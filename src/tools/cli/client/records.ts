@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { WireMessage } from "../../../client/client/mod.ts";
 import { DECODE_PATH, type DecodedMessage, Decoding, type PartName } from "../decoding.ts";
 import type { Given } from "../parse.ts";
-import { type Output, printBytes } from "../terminal.ts";
+import { inOneWrite, type Output, printBytes } from "../terminal.ts";
 import { followBatches } from "./events.ts";
 import { noteMissingTopic } from "./lookups.ts";
 import { checkSince, type Plan, queryOf, type Session, sendForJson } from "./plan.ts";
@@ -113,11 +113,11 @@ function printerOf(session: Session, topic: string, form: Form, isEndless: boole
   const decoding = form.decode ? new Decoding(session.connection, topic, options) : undefined;
   return {
     print: async (messages) => {
-      if (decoding === undefined)
-        for (const message of messages) printMessage(session, message, form);
-      else
-        for (const decoded of await decoding.decode(messages as readonly WireMessage[]))
-          printDecoded(session, decoded, form);
+      const decoded = await decoding?.decode(messages as readonly WireMessage[]);
+      inOneWrite(() => {
+        if (decoded === undefined) for (const one of messages) printMessage(session, one, form);
+        else for (const one of decoded) printDecoded(session, one, form);
+      });
     },
     report: () => decoding?.report(session.output),
   };

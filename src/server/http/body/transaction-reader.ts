@@ -1,5 +1,5 @@
 // Reads the JSON body of a transaction. Its values may be a thousand documents with millions of items in all, too many to
-// parse in one turn. So they are cut out of the body and parsed one by one, with pauses for other work.
+// parse in one turn. So all but short strings are cut out of the body and parsed one by one, with pauses for other work.
 
 import type { InferOutput } from "valibot";
 import { JSON_DEPTH_MAX, type Json, parseExactJson, writeJson } from "../../../base/lib/json.ts";
@@ -25,12 +25,14 @@ export type TransactionRead = Result<InferOutput<typeof TransactionBody>, Refusa
 
 /** Bytes after which the reader pauses: a few milliseconds of parsing. */
 const STEP_BYTES = 65_536;
+/** A string up to this size is parsed with the rest of the body. */
+const SHORT_BYTES = 4096;
 /** One write stores less than this. Numbers like `1e300` grow when they are written out, so the body's size is no bound. */
 const VALUES_CHARS_MAX = 67_108_864;
 /** The nesting of a part's members: the body, a list such as `produce`, and the part. */
 const PART_DEPTH = 3;
 const NAME_BYTES_MAX = '"\\u0076\\u0061\\u006c\\u0075\\u0065"'.length;
-const BACKSLASH = 92;
+const [QUOTE, BACKSLASH] = [34, 92];
 const VALUE_NAME = Buffer.from('"value"');
 
 const BODY_MAX = jsonLimitsOf(TransactionBody);
@@ -45,6 +47,7 @@ const VALUE_MAX: JsonShape = { ...ANY_SIZE, exponents: BODY_MAX.exponents };
 /** The `value` of a part, still in the bytes of the body. */
 interface Cut extends MeasuredJson {
   readonly start: number;
+  readonly isString: boolean;
 }
 
 /**
@@ -71,7 +74,8 @@ export function* readTransaction(
   if (tooMany !== undefined) return fail(tooMany);
   let stepBytes = 0;
   let chars = 0;
-  const owners = new Map(partsWithValues(body.value).map((owner) => [owner[2].value, owner]));
+  const parts = cuts.value.length > 0 ? Array.from(partsWithValues(body.value)) : [];
+  const owners = new Map(parts.map((owner) => [owner[2].value, owner]));
   // A value that a repeated name has replaced is parsed too: with a missing quote, it can have swallowed whole parts.
   for (const [i, cut] of cuts.value.entries()) {
     const [name, at = 0, part] = owners.get(i) ?? [];
@@ -81,8 +85,7 @@ export function* readTransaction(
       yield;
     }
     // A long string parses fast, and its topic may allow it.
-    const isString = bytes.subarray(cut.start).find((byte) => byte > 0x20) === 0x22;
-    const refusal = valueRefusal(cut, isString ? stringBytesMax : recordBytesMax);
+    const refusal = valueRefusal(cut, cut.isString ? stringBytesMax : recordBytesMax);
     if (refusal !== undefined)
       return fail({
         ...refusal,
@@ -110,6 +113,7 @@ function withAllHeaders(
 ): TransactionRead {
   for (const list of ["produce", "schedule"] as const)
     for (const [at, part] of (checked[list] ?? []).entries()) {
+      if (part.headers === undefined) continue;
       const own = (sent as Readonly<Record<typeof list, readonly unknown[]>>)[list][at];
       const headers = sentHeaders(own, `${list}.${at}.headers`);
       if (!headers.ok) return headers;
@@ -121,16 +125,17 @@ function withAllHeaders(
 /** Finds the values of all parts, and checks the limits of the rest of the body. */
 function findValues(bytes: Uint8Array, repeated: RepeatedMember): Result<readonly Cut[], Refusal> {
   const cuts: Cut[] = [];
-  let depth = 0;
+  let [depth, values] = [0, 0];
   const rest = measureJson(bytes, 0, BODY_MAX, (level, from, to, start) => {
     if (level !== PART_DEPTH || !isValueName(bytes, from, to))
       return repeated.visit(level, from, to, start);
-    const cut = { ...measureJson(bytes, start, ANY_SIZE), start };
-    depth = Math.max(depth, PART_DEPTH + cut.depth);
-    cuts.push(cut);
-    return depth > BODY_MAX.depth || cuts.length > BODY_MAX.items ? bytes.length : cut.end;
+    const value = measureJson(bytes, start, ANY_SIZE);
+    const isString = bytes[value.end - 1] === QUOTE && value.containers === 0;
+    depth = Math.max(depth, PART_DEPTH + value.depth);
+    if (!isString || value.end - start > SHORT_BYTES) cuts.push({ ...value, start, isString });
+    return depth > BODY_MAX.depth || ++values > BODY_MAX.items ? bytes.length : value.end;
   });
-  const shape = { ...rest, depth: Math.max(depth, rest.depth), items: rest.items + cuts.length };
+  const shape = { ...rest, depth: Math.max(depth, rest.depth), items: rest.items + values };
   const refusal = shapeRefusal("Request body", shape, BODY_MAX);
   return refusal === undefined ? succeed(cuts) : fail(refusal);
 }

@@ -39,19 +39,12 @@ export class OrderedAddresses {
     return this.#size;
   }
 
-  /** Searches the sorted list for the address for which `compare` returns 0; -1 when there is none. */
+  /**
+   * Searches the sorted list for the address for which `compare` returns 0; -1 when there is none. It is quick if the item is
+   * at or shortly after the place where the last search ended.
+   */
   find(compare: Compare): number {
-    this.#seek(compare);
-    return this.#found(compare);
-  }
-
-  /** Like `find`, for searches in ascending order: it is quick if the item is shortly after the place where the last search ended. */
-  findNext(compare: Compare): number {
     if (!this.#advance(compare)) this.#seek(compare);
-    return this.#found(compare);
-  }
-
-  #found(compare: Compare): number {
     const address = this.#here();
     return address >= 0 && compare(address) === 0 ? address : -1;
   }
@@ -178,18 +171,22 @@ export class OrderedAddresses {
     this.#place = block === undefined ? 0 : placeIn(block, compare, 0, block.count);
   }
 
-  /** Moves the cursor as `#seek` does, in steps that double. Returns false unless the search key is after the cursor and in its block. */
+  /** Moves the cursor as `#seek` does, in steps that double. Returns false unless the search key is in the rest of the cursor's block. */
   #advance(compare: Compare): boolean {
     const block = this.#blocks[this.#block];
     if (block === undefined) return false;
     const { addresses, count } = block;
     let below = Math.min(this.#place, count - 1);
-    if (compare(addresses[below] as number) >= 0) return false;
+    const order = compare(addresses[below] as number);
+    this.#place = below;
+    if (order >= 0) return order === 0;
+    const next = this.#firsts[this.#block + 1];
+    if (next !== undefined && compare(next) <= 0) return false;
     let step = 1;
     for (; below + step < count && compare(addresses[below + step] as number) < 0; step *= 2)
       below += step;
     this.#place = placeIn(block, compare, below + 1, Math.min(below + step, count));
-    return this.#place < count || this.#block === this.#blocks.length - 1;
+    return true;
   }
 
   #append(at: number): Block {

@@ -251,8 +251,7 @@ export class KvState {
     const namespace = this.#byId.get(reader.namespaceId);
     assert(namespace !== undefined, "The namespace of a key must exist");
     this.#want(reader.bytes, reader.keyStart, reader.keyEnd);
-    // A file of saved state has its keys in ascending order.
-    this.#change(namespace, reader, namespace.keys.findNext(this.#compareWanted));
+    this.#change(namespace, reader, namespace.keys.find(this.#compareWanted));
   }
 
   #control(command: CommandCursor, index: number): Namespace {

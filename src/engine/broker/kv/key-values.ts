@@ -277,39 +277,26 @@ export class KeyValues {
    * @param steps At most one for each key.
    */
   overBudget(steps: readonly KvStep[]): Refusal | undefined {
-    if (steps.length === 0) return undefined;
     const { kv } = this.#replica;
     const puts = steps.filter(({ value }) => value !== undefined);
+    if (puts.length === 0) return undefined;
     // An empty key-value namespace does not count towards the namespace limit. Only its name remains, and counts towards the byte limit.
     const fresh = new Set(puts.map(({ namespace }) => namespace));
     for (const name of fresh)
       if ((kv.namespace(name)?.live ?? 0) > 0 || this.#namespaces.isNew(name)) fresh.delete(name);
     if (fresh.size > 0 && fresh.size > this.#namespaces.idsLeft)
       return refuse("limit_exceeded", "Cannot create another namespace: all ids have been used");
-    const growth = {
-      namespaces: fresh.size,
-      keys: steps.reduce((sum, step) => sum + this.#newKeys(step), 0),
-      bytes: steps.reduce((sum, step) => sum + this.#growth(step), 0),
-    };
-    for (const { namespace } of puts) {
+    const growth = { namespaces: fresh.size, keys: 0, bytes: 0 };
+    for (const step of steps) {
+      const before = this.#view(step.namespace, step.key);
+      growth.keys += Number(step.value !== undefined) - Number(before.isLive);
+      growth.bytes += growthOf(step, before);
+    }
+    for (const namespace of new Set(puts.map((step) => step.namespace))) {
       const refusal = this.budget.refusal(namespace, growth);
       if (refusal !== undefined) return refusal;
     }
     return undefined;
-  }
-
-  /** Change in the number of keys that a put or deletion causes: 1, 0 or -1. */
-  #newKeys({ namespace, key, value }: KvStep): number {
-    const { isLive } = this.#view(namespace, key);
-    return Number(value !== undefined) - Number(isLive);
-  }
-
-  /** Bytes by which a put or deletion grows the key-value store; negative when it frees memory. */
-  #growth({ namespace, key, value }: KvStep): number {
-    const { bytes } = this.#view(namespace, key);
-    const before = bytes === 0 ? 0 : bytes + KEY_OVERHEAD_BYTES;
-    const after = value === undefined ? 0 : key.length + value.length + KEY_OVERHEAD_BYTES;
-    return after - before;
   }
 
   #idOf(namespace: string): number | undefined {
@@ -358,9 +345,8 @@ export class KeyValues {
     const counter = step.added?.sum ?? (value && counterIn(value));
     const after = { cas: cas + 1, isLive, deadlineMs: isLive ? deadlineMs : 0, bytes, counter };
     const isNew = isLive && !before.isLive;
-    const growth = this.#growth(step);
     this.#pending.set(pendingName(namespaceId, key), after, openIndex);
-    this.budget.grow(isNew, growth);
+    this.budget.grow(isNew, growthOf(step, before));
     return cas + 1;
   }
 
@@ -419,6 +405,13 @@ export class KeyValues {
 }
 
 const NOTHING: KeyView = { cas: 0, isLive: false, deadlineMs: 0, bytes: 0 };
+
+/** Bytes by which a put or deletion grows the key-value store; negative when it frees memory. */
+function growthOf({ key, value }: KvStep, { bytes }: KeyView): number {
+  const before = bytes === 0 ? 0 : bytes + KEY_OVERHEAD_BYTES;
+  const after = value === undefined ? 0 : key.length + value.length + KEY_OVERHEAD_BYTES;
+  return after - before;
+}
 
 /** The map key of an unapplied key-value change: the namespace id, then one character for each byte of the key. */
 const pendingName = (namespaceId: number, key: Uint8Array): string =>

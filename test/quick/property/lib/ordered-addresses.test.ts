@@ -9,11 +9,10 @@ const KEYS = 200;
 /** Keys are given as distances, so that runs of near keys in ascending order are common. */
 const step = fc.record({
   distance: fc.oneof(fc.nat({ max: 4 }), fc.nat({ max: KEYS })),
-  search: fc.constantFrom("find" as const, "findNext" as const),
   isRemoval: fc.boolean(),
 });
 
-test("both searches find every key and its place, wherever the last search ended", () => {
+test("a search finds every key and its place, wherever the last search ended", () => {
   const steps = fc.array(step, { maxLength: 600, size: "max" });
   fc.assert(
     fc.property(fc.constantFrom(2, 3, 8, 64), steps, (blockAddressesMax, steps) => {
@@ -27,9 +26,9 @@ test("both searches find every key and its place, wherever the last search ended
         return key;
       };
       let key = 0;
-      for (const [fresh, { distance, search, isRemoval }] of steps.entries()) {
+      for (const [fresh, { distance, isRemoval }] of steps.entries()) {
         key = (key + distance) % KEYS;
-        const known = list[search]((address) => keyAt(address) - key);
+        const known = list.find((address) => keyAt(address) - key);
         expect(known).toBe(addresses.get(key) ?? -1);
         keys.delete(known);
         if (known >= 0 && isRemoval) {
@@ -47,11 +46,11 @@ test("both searches find every key and its place, wherever the last search ended
   );
 });
 
-test("findNext compares a key that follows all others once", () => {
+test("a search compares a key that follows all others once", () => {
   const list = new OrderedAddresses(8, { bytes: 0 });
   let comparisons = 0;
   for (let key = 0; key < KEYS; key++) {
-    list.findNext((address) => {
+    list.find((address) => {
       comparisons += 1;
       return address - key;
     });

@@ -59,7 +59,7 @@ export async function send(
   const isJson = reply.headers.get("content-type")?.startsWith("application/json") === true;
   const text = isJson ? await reply.text() : "";
   if (!isJson) left.abort();
-  const codeOf = ({ error, message }) => (isOtlp ? message.split(":")[0] : error);
+  const codeOf = ({ error, message }) => error ?? message.split(":")[0];
   return { errors: reply.ok ? [] : [isJson ? codeOf(JSON.parse(text)) : reply.status], text };
 }
 

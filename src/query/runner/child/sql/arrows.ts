@@ -3,7 +3,7 @@
 
 import { written } from "../../../../base/lib/sql-name.ts";
 import { absent, mayLack } from "./absent.ts";
-import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
+import { checkOrder, mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
 import type { Macros } from "./functions.ts";
 import type { TableLoader } from "./load.ts";
 import type { Arrow, Path } from "./needs.ts";
@@ -22,7 +22,7 @@ export function typeArrows(tables: readonly TableLoader[], macros: Macros): void
   }
 }
 
-function readerOf({ path, isCast }: Arrow, tables: readonly TableLoader[]): string {
+function readerOf({ path, isCast, isSorted }: Arrow, tables: readonly TableLoader[]): string {
   const shapes = tables.flatMap(({ stage }) => shapeAt(stage.root, path) ?? []);
   if (shapes.length === 0) checkAbsent(path, tables);
   const all = shapes.reduce(merged, NONE);
@@ -30,9 +30,11 @@ function readerOf({ path, isCast }: Arrow, tables: readonly TableLoader[]): stri
   const declared = tables.map((table) => table.declared(`${path.at(-1)}`)?.number).find(Boolean);
   // A path without keys also leads to the objects, which only their fields have noted.
   const type = isText || path.length === 0 ? "VARCHAR" : scalarTypeOf(all, declared);
+  const name = `value->>'${spelled(path, written)}'`;
+  if (type === "VARCHAR" && isSorted) for (const shape of shapes) checkOrder(shape, name);
   if (type === undefined && !isCast)
     throw mixed(
-      `value->>'${spelled(path, written)}'`,
+      name,
       shapes.flatMap(({ examples }) => examples),
     );
   const isOdd = tables.some(

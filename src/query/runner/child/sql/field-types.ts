@@ -198,12 +198,14 @@ export class FieldTypes {
 }
 
 /** Refuses to sort strings as text if most of them are quantities or times, which would come out in the wrong order. */
-function checkOrder({ samples, stringBytes }: Shape, spelled: string): void {
+export function checkOrder({ samples, stringBytes }: Shape, spelled: string): void {
   const numbers = samples.filter((text) => /\d/.test(text) && toNumber(text) !== undefined);
   const times = samples.filter(
     (text) => !numbers.includes(text) && (toTime(text, "dmy") ?? toTime(text, "mdy")),
   );
-  const isAligned = stringBytes > 0 && times.every((text) => /^\d{4}/.test(text));
+  const offsets = new Set(times.map((text) => /[+-]\d\d:?\d\d$/.exec(text)?.[0]));
+  const isAligned =
+    stringBytes > 0 && offsets.size <= 1 && times.every((text) => /^\d{4}/.test(text));
   if (isAligned || 2 * (numbers.length + times.length) <= samples.length) return;
   const [what, example, form] =
     numbers.length > times.length
@@ -214,6 +216,6 @@ function checkOrder({ samples, stringBytes }: Shape, spelled: string): void {
           `to_time(${spelled}), with 'dmy' or 'mdy' as a second argument if the year comes last`,
         ];
   throw invalid(
-    `${spelled} has ${what} in strings, such as "${example}", which would be ordered as text. Write ${form}, or ${spelled}::varchar for the order of texts`,
+    `${spelled} has ${what} in strings, such as "${example}", which would be ordered as text. Write ${form}, or (${spelled})::varchar for the order of texts`,
   );
 }

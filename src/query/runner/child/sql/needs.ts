@@ -1,7 +1,7 @@
 // Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
 // each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
 
-import { isResult, type Role, roleOf } from "./roles.ts";
+import { isResult, isSorted, type Role, roleOf } from "./roles.ts";
 import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
 
 const TABLES_MAX = 16;
@@ -27,6 +27,7 @@ export interface Arrow {
   readonly value: Node;
   readonly path: Path;
   readonly isCast: boolean;
+  readonly isSorted: boolean;
 }
 
 /** What a statement needs of one topic. */
@@ -183,7 +184,13 @@ class NameReader {
     const direct = sources.every((source) => this.#topicAt.has(source)) ? sources : [];
     const topics = direct.flatMap((source) => this.#topicsIn(source));
     const isCast = /^(?:cast|count)$/.test(roleOf(node, around) ?? "");
-    const arrow = { node, value, path: steps.flat() as Path, isCast };
+    const arrow = {
+      node,
+      value,
+      path: steps.flat() as Path,
+      isCast,
+      isSorted: isSorted(node, around.at(-1)),
+    };
     for (const topic of topics.length > 0 ? topics : this.topics.values()) topic.arrows.push(arrow);
     for (const part of [...parts, value]) this.#taken.add(part);
   }

@@ -275,6 +275,11 @@ test.each([
   ["select id from orders order by fee", /ordered as text\. Write to_number\(fee\)/],
   ["select id from orders order by value->>'fee'", /ordered as text\. Write to_number\(value->>/],
   ["select max(value->>'seen') from orders", /ordered as text\. Write to_time\(value->>/],
+  ["select max(f) from (select value->>'fee' as f from orders)", /ordered as text/],
+  [
+    "with s as (select value->>'fee' as f from orders) select * from s order by s.f",
+    /ordered as text/,
+  ],
   ["select max(seen) from orders", /ordered as text\. Write to_time\(seen\)/],
   ["select 1 from orders o join users u on o.id = u.login", /Could not convert string 'ann'/],
   ["select 1 from orders where day = 'May'", /"May"/],

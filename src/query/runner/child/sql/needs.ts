@@ -27,7 +27,7 @@ export interface Arrow {
   readonly value: Node;
   readonly path: Path;
   readonly isCast: boolean;
-  readonly isSorted: boolean;
+  isSorted: boolean;
 }
 
 /** What a statement needs of one topic. */
@@ -57,6 +57,11 @@ export function needsOf(statement: Node): readonly Needs[] {
     );
     const aliased = topic.uses.filter(({ node }) => node.alias && ordered.has(folded(node.alias)));
     topic.uses.push(...aliased.map((use) => ({ ...use, role: "order" as const })));
+    const sorted = topic.uses.filter(({ node, parent }) => isSorted(node, parent));
+    for (const arrow of topic.arrows)
+      arrow.isSorted ||= sorted.some(
+        ({ steps }) => folded(steps.join()) === folded(arrow.node.alias || "?"),
+      );
   }
   if (topics.length > TABLES_MAX) throw invalid(`Statement reads more than ${TABLES_MAX} tables`);
   if (topics.length === 1) for (const topic of topics) topic.rowsMax = rowsPeekedBy(statement);

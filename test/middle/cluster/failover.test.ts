@@ -57,8 +57,12 @@ test.if(canCut)(
       expect((await write(leader, TOPIC, value)).fields).toMatchObject({ ok: true, synced: true });
     const refused = await write(cutOff, TOPIC, "minority", { timeoutMs: 500 });
     expect([503, 504]).toContain(refused.status);
-    // The isolated node still serves local reads, which contain none of the new records.
-    expect(await valuesOf(cutOff, TOPIC)).toEqual([]);
+    // The isolated node has none of the new records, and says so only to a reader who accepts its own view.
+    await cluster.until("it is not ready", async () => !(await cutOff.isReady()));
+    const page = `/broker/consume/${TOPIC}/g/0?offset=0`;
+    expect((await send(cutOff, "GET", page)).fields).toMatchObject({ error: "not_ready" });
+    const local = await send(cutOff, "GET", `${page}&consistency=local`);
+    expect(local.fields).toMatchObject({ messages: [] });
 
     cluster.heal();
     await cluster.same(cluster.nodes);

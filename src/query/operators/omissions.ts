@@ -42,6 +42,10 @@ export class MissingFields {
     if (this.#records++ < SAMPLE_RECORDS) this.#collect(record.value, "", DEPTH_MAX);
   }
 
+  get hasRecords(): boolean {
+    return this.#records > 0;
+  }
+
   get paths(): string[] {
     return this.#missing.map(([path]) => path);
   }
@@ -53,7 +57,7 @@ export class MissingFields {
 
   /** @param records What the records are called in a sentence. */
   warnings(records = "records"): string[] {
-    if (this.#records === 0) return [];
+    if (!this.hasRecords) return [];
     return this.paths.map((path) => this.#sentence(path, `${records} that were read`));
   }
 

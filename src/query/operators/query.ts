@@ -163,6 +163,13 @@ export class QueryRun {
     return !this.readsAll && this.#plan.rowsMax > 0 && this.rows >= this.#plan.rowsMax;
   }
 
+  /** The refusal of a query that has read a whole topic, if a field that it needs was in no record, or in none of the items. */
+  get unknownField(): Refusal | undefined {
+    const { unnest, missing, missingList } = this.#plan;
+    if (unnest === undefined) return missing.refusal();
+    return missing.hasRecords ? missing.refusal("items") : missingList.refusal();
+  }
+
   /** Feeds a record to the query. @returns a refusal when a limit is exceeded. */
   take(record: StreamRecord): Refusal | undefined {
     const { unnest } = this.#plan;
@@ -176,7 +183,6 @@ export class QueryRun {
       const refusal = this.#takeOne(record);
       if (refusal !== undefined) return refusal;
     }
-    if (items === 0) this.#plan.missing.take(record);
     return undefined;
   }
 

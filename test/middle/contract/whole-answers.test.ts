@@ -273,8 +273,23 @@ test("a needed field that no record of a whole topic has is refused, and of a pa
   expect((await query({ source: { topic: await client.topic() }, ...sum })).status).toBe(200);
   const lists = { source: { topic: await topicOf(numbered(1, { items: [] })) }, unnest: "items" };
   expect((await query({ ...lists, aggregate: { group_by: ["id"] } })).status).toBe(200);
-  await client.refused(query({ ...lists, ...sum }), "unknown_field");
+  expect((await query({ ...lists, ...sum })).status).toBe(200);
   await client.refused(query({ ...lists, unnest: "item", aggregate: {} }), "unknown_field");
+});
+
+test("unnest takes a single value as one item, and judges a measure by the items", async () => {
+  const topic = await client.topic();
+  const orders = [{ items: [{ p: 1 }, { p: 2 }] }, { items: { p: 4 } }, { items: null, total: 5 }];
+  await client.produce(topic, ...orders.map((order) => JSON.stringify(order)));
+  const sumOf = (field) =>
+    query({
+      source: { topic },
+      unnest: "items",
+      aggregate: { measures: [{ op: "sum", field, as: "sum" }] },
+    });
+
+  expect((await sumOf("items.p")).json.aggregates).toMatchObject([{ sum: 7 }]);
+  await client.refused(sumOf("total"), "unknown_field");
 });
 
 test("a record that its schema cannot decode is refused, and one that is not JSON is counted", async () => {

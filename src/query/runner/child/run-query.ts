@@ -39,7 +39,7 @@ export async function runQuery(
   while (!query.isFull && !(isPage && output.isFull) && input.next() !== undefined)
     input.read(take);
   if (input.isWhole && input.feed.isAtEnd && input.feed.consumed > 0)
-    throwIf(input.explain(plan.missingList.refusal() ?? plan.missing.refusal()));
+    throwIf(input.explain(query.unknownField));
   for (const _ of query.finish());
   output.end(tailOf(input, query, input.caveatsFor(spec)));
   reply.end();

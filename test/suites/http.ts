@@ -8,6 +8,7 @@ import { CONTRACT_SETTINGS, ContractClient, type ContractServer } from "./http/c
 import { clusterTests, type Role } from "./http/cluster.ts";
 import { consumeTests } from "./http/consume.ts";
 import { counterTests } from "./http/counters.ts";
+import { encodedRunTests } from "./http/encoded-runs.ts";
 import { exactRecordTests } from "./http/exact-records.ts";
 import { groupTests } from "./http/groups.ts";
 import { joinTests } from "./http/join.ts";
@@ -60,6 +61,7 @@ export const OTHER_PARTS: readonly Part[] = [
   counterTests,
   recordBatchTests,
   exactRecordTests,
+  encodedRunTests,
   topicSettingTests,
   scheduleTests,
   rocketTests,

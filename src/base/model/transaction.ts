@@ -1,5 +1,6 @@
 // A transaction, as the HTTP API passes it to the broker: conditions and changes. Either all changes are made, in one log entry, or none.
 
+import type { Refusal } from "./errors.ts";
 import type { Ack, PlainRecord } from "./produce.ts";
 import type { ScheduleChange, ScheduleOutcome } from "./schedule.ts";
 
@@ -27,6 +28,28 @@ export interface TransactionRecord extends PlainRecord {
   /** The target partition. -1: chosen by the record's key if there is one, else records are spread evenly. */
   readonly partition: number;
 }
+
+/** Consecutive records that a transaction writes to one partition. They count as one part, and have one place in the outcome. */
+export interface TransactionRun {
+  readonly topic: string;
+  readonly partition: number;
+  /** The offset that the first record must get. */
+  readonly expectedOffset: number | undefined;
+  readonly records: readonly PlainRecord[];
+  /** The same records, in the encoding of the log. */
+  readonly encoded: Uint8Array;
+}
+
+/** A part of a transaction that writes records. */
+export type ProducePart = TransactionRecord | TransactionRun;
+
+/** The records that a part writes. */
+export const recordsOf = (part: ProducePart): readonly PlainRecord[] =>
+  "records" in part ? part.records : [part];
+
+/** Adds to a refusal which record of a run has caused it. */
+export const namingRecord = (refusal: Refusal, part: ProducePart, at: number): Refusal =>
+  "records" in part ? { ...refusal, fields: { ...refusal.fields, failed_record: at } } : refusal;
 
 /** A consumer group's offset that a transaction commits. */
 export interface TransactionCommit {
@@ -63,7 +86,7 @@ export interface TransactionKey {
 export interface Transaction {
   readonly idempotencyKey: Uint8Array | undefined;
   readonly expect: readonly Expectation[];
-  readonly produce: readonly TransactionRecord[];
+  readonly produce: readonly ProducePart[];
   readonly commit: readonly TransactionCommit[];
   readonly kv: readonly TransactionKey[];
   readonly settle: readonly TransactionAck[];
@@ -98,3 +121,6 @@ export interface TransactionOutcome {
 
 /** Maximum number of parts of one transaction: the leader checks all of them in one turn of the event loop. */
 export const TRANSACTION_PARTS_MAX = 1000;
+
+/** Maximum number of records in all runs of one transaction. They take the leader less time than the most parts do. */
+export const RUN_RECORDS_MAX = 5000;

@@ -71,14 +71,7 @@ export class Producer {
       request.partition >= 0 ? request.partition : nextPartition(topic, request.key);
     const baseOffset = topic.reservedOffset[partition] ?? 0;
     if (request.expectedOffset >= 0 && request.expectedOffset !== baseOffset) {
-      this.#keys.refuseLater(
-        waiter,
-        refuse(
-          "offset_mismatch",
-          `The next offset is ${baseOffset}, not ${request.expectedOffset}`,
-          { next_offset: baseOffset },
-        ),
-      );
+      this.#keys.refuseLater(waiter, offsetMismatch(request.expectedOffset, baseOffset));
       return undefined;
     }
     const bytes = Batcher.dataBytes(request);
@@ -186,3 +179,7 @@ export function nextPartition(topic: Spread, key: Uint8Array | undefined): numbe
   topic.rotation = (partition + 1) % topic.partitions;
   return partition;
 }
+
+/** The refusal of a write that expects another offset than the next one. */
+export const offsetMismatch = (expected: number, next: number): Refusal =>
+  refuse("offset_mismatch", `The next offset is ${next}, not ${expected}`, { next_offset: next });

@@ -25,13 +25,15 @@ import { packTraits } from "../../base/model/record.ts";
 import { encodeRow, type ScheduleChange } from "../../base/model/schedule.ts";
 import type { Shares } from "../../base/model/shares.ts";
 import { untracedHeaders } from "../../base/model/trace-headers.ts";
-import type {
-  Expectation,
-  Transaction,
-  TransactionCommit,
-  TransactionKey,
-  TransactionOutcome,
-  TransactionRecord,
+import {
+  type Expectation,
+  namingRecord,
+  type ProducePart,
+  recordsOf,
+  type Transaction,
+  type TransactionCommit,
+  type TransactionKey,
+  type TransactionOutcome,
 } from "../../base/model/transaction.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
 import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../topics/mod.ts";
@@ -45,7 +47,7 @@ import {
   TRANSACTION_SCOPE,
 } from "./idempotency.ts";
 import { casMismatch, type KeyValues, type KvStep } from "./kv/key-values.ts";
-import { nextPartition } from "./produce.ts";
+import { nextPartition, offsetMismatch } from "./produce.ts";
 import type { JobInQueue, Queues } from "./queues/queues.ts";
 import type { RecordRules } from "./record-rules.ts";
 import { type Decided, entryBytesOf, type Schedules } from "./schedules/schedules.ts";
@@ -53,12 +55,12 @@ import { type Decided, entryBytesOf, type Schedules } from "./schedules/schedule
 /** Maximum bytes per operation of a transaction in the outcome that is stored with its idempotency key. */
 const OUTCOME_BYTES = 24;
 
-/** A record of a transaction, with the partition and offset assigned to it. */
+/** The records of a part, with the partition and the first offset assigned to them. */
 interface Placed {
   readonly topic: Topic;
   readonly partition: number;
   readonly offset: number;
-  readonly request: ProduceRequest;
+  readonly requests: readonly ProduceRequest[];
 }
 
 /** What the checks of a transaction have found. */
@@ -166,8 +168,8 @@ export class Transactions {
       if (refusal !== undefined) return this.#refuse(waiter, refusal, "kv", i);
     }
     const checked = { placed: placed.value, acked: [...acked.values()], scheduled, nowMs };
-    for (const { topic, partition, request } of placed.value)
-      this.#deps.rules.prepare(topic, partition, request.traits);
+    for (const { topic, partition, requests } of placed.value)
+      for (const request of requests) this.#deps.rules.prepare(topic, partition, request.traits);
     replica.writes.together(bytes, () => this.#write(waiter, decided, checked, note));
     return undefined;
   }
@@ -207,7 +209,8 @@ export class Transactions {
   ): void {
     const { replica, keyValues, groupCommits, queues, rules, schedules } = this.#deps;
     const { idempotencyKey, kv, ack } = transaction;
-    for (const { topic, partition, request } of placed) rules.append(topic, partition, request);
+    for (const { topic, partition, requests } of placed)
+      for (const request of requests) rules.append(topic, partition, request);
     for (const { topic, group, partition, offset } of transaction.commit) {
       const { id } = replica.state.byName(topic) ?? { id: 0 };
       groupCommits.add(id, partition, encodeText(group), offset);
@@ -283,23 +286,32 @@ export class Transactions {
 
   /** Assigns a partition and an offset to each record of a transaction. */
   #place(
-    records: readonly TransactionRecord[],
+    parts: readonly ProducePart[],
   ): Result<readonly Placed[], { readonly refusal: Refusal; readonly at: number }> {
     const placed: Placed[] = [];
     /** The next offset by topic and partition, after the earlier records of this transaction. */
     const next = new Map<string, number>();
-    for (const [at, record] of records.entries()) {
-      const found = this.#durableTopic(record.topic, record.partition);
+    for (const [at, part] of parts.entries()) {
+      const found = this.#durableTopic(part.topic, part.partition);
       if (!found.ok) return fail({ refusal: found.error, at });
       const topic = found.value;
-      const partition = record.partition >= 0 ? record.partition : nextPartition(topic, record.key);
+      const isRun = "records" in part;
+      const partition =
+        isRun || part.partition >= 0 ? part.partition : nextPartition(topic, part.key);
       const name = `${topic.id} ${partition}`;
       const offset = next.get(name) ?? topic.reservedOffset[partition] ?? 0;
-      next.set(name, offset + 1);
-      const request = requestFor(topic.id, partition, record);
-      const refusal = this.#deps.rules.refusal(topic, request);
-      if (refusal !== undefined) return fail({ refusal, at });
-      placed.push({ topic, partition, offset, request });
+      const expected = (isRun ? part.expectedOffset : undefined) ?? offset;
+      if (expected !== offset) return fail({ refusal: offsetMismatch(expected, offset), at });
+      const requests: ProduceRequest[] = [];
+      for (const record of recordsOf(part)) {
+        const request = requestFor(topic.id, partition, record);
+        const refusal = this.#deps.rules.refusal(topic, request);
+        if (refusal !== undefined)
+          return fail({ refusal: namingRecord(refusal, part, requests.length), at });
+        requests.push(request);
+      }
+      next.set(name, offset + requests.length);
+      placed.push({ topic, partition, offset, requests });
     }
     return succeed(placed);
   }
@@ -342,10 +354,9 @@ export class Transactions {
 
   #bytesOf(transaction: Transaction, placed: readonly Placed[]): number {
     const { keyValues } = this.#deps;
-    const records = placed.reduce(
-      (sum, { request }) => sum + Batcher.dataBytes(request) + CHUNK_COMMAND_BYTES,
-      0,
-    );
+    let records = placed.length * CHUNK_COMMAND_BYTES;
+    for (const { requests } of placed)
+      for (const request of requests) records += Batcher.dataBytes(request);
     const commits = transaction.commit.reduce(
       (sum, { group }) => sum + GroupCommits.bytesOf(encodeText(group)),
       0,
@@ -387,6 +398,11 @@ export class Transactions {
       }
     }
     for (const record of produce) {
+      if ("records" in record) {
+        text(`run ${record.topic} ${record.partition} ${record.expectedOffset}`);
+        print.bytes(record.encoded);
+        continue;
+      }
       const { topic, partition, key, value, traits } = record;
       const headers = withTrace ? record.headers : untracedHeaders(record);
       text(`${topic} ${partition}`);

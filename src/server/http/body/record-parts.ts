@@ -10,6 +10,12 @@ import { headerBytes, parseHeaderList, textHeader } from "../../../base/model/he
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { PlainRecord } from "../../../base/model/produce.ts";
 import {
+  namingRecord,
+  RUN_RECORDS_MAX,
+  type TransactionRun,
+} from "../../../base/model/transaction.ts";
+import type { Grant } from "../../serving/mod.ts";
+import {
   type Delay,
   HEADERS_RULE,
   isHeaderObject,
@@ -17,7 +23,8 @@ import {
   LIST_RULE,
   listedRecord,
 } from "../record-headers.ts";
-import type { recordMembers } from "../schemas/keys.ts";
+import type { recordMembers, TransactionBody } from "../schemas/keys.ts";
+import { recordsIn, sentRefusal } from "./encoded-records.ts";
 
 type ProducePart = InferOutput<ObjectSchema<typeof recordMembers, undefined>>;
 
@@ -69,6 +76,52 @@ export function recordOf(part: ProducePart, wideBytesMax: number): Result<PlainR
   }
   return succeed(listedRecord({ key, headers, value, isNull, eventTimeMs }, delayOf(part)));
 }
+
+/** An item of `produce` in a transaction. */
+export type SentPart = NonNullable<InferOutput<typeof TransactionBody>["produce"]>[number];
+
+/** Decodes a part with `records_b64`. @param countMax How many such records the transaction may still get. */
+export function runOf(
+  {
+    topic,
+    partition = -1,
+    expected_offset: expectedOffset,
+    records_b64: base64,
+    ...rest
+  }: SentPart,
+  countMax: number,
+  grant: Grant,
+  messageBytesMax: number,
+): Result<TransactionRun, Refusal> {
+  if (base64 === undefined || partition < 0 || Object.values(rest).some((one) => one !== undefined))
+    return fail(BAD_RUN);
+  const encoded = fromBase64(base64);
+  const records = encoded && recordsIn(encoded, countMax);
+  if (!encoded || !records || records.length === 0) return fail(BAD_RECORDS);
+  if (records.length > countMax) return fail(MANY_RECORDS);
+  const run = { topic, partition, expectedOffset, records, encoded };
+  for (const [at, record] of records.entries()) {
+    const refusal = sentRefusal(record, grant, messageBytesMax);
+    if (refusal !== undefined) return fail(namingRecord(refusal, run, at));
+  }
+  return succeed(run);
+}
+
+const BAD_RUN = refuse(
+  "invalid_parameter",
+  "A part with records_b64 must have topic and partition, and nothing else but expected_offset. No other part takes expected_offset",
+);
+
+const BAD_RECORDS = refuse(
+  "invalid_parameter",
+  "records_b64 must be base64 of one or more encoded records without a timestamp delta or a codec",
+);
+
+const MANY_RECORDS = refuse(
+  "payload_too_large",
+  `A transaction has more than ${RUN_RECORDS_MAX} records in records_b64`,
+  { max_records: RUN_RECORDS_MAX },
+);
 
 /** The refusal of a value that is given twice, not at all, or as bad base64. */
 export const BAD_VALUE = refuse(

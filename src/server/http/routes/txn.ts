@@ -7,12 +7,15 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { DUPLICATE } from "../../../base/model/produce.ts";
-import type {
-  Expectation,
-  Transaction,
-  TransactionKey,
-  TransactionOutcome,
-  TransactionRecord,
+import {
+  type Expectation,
+  namingRecord,
+  type ProducePart,
+  RUN_RECORDS_MAX,
+  recordsOf,
+  type Transaction,
+  type TransactionKey,
+  type TransactionOutcome,
 } from "../../../base/model/transaction.ts";
 import { isLabel, isName, NAME_RULE } from "../../../engine/topics/mod.ts";
 import {
@@ -22,7 +25,14 @@ import {
   topicRefusal,
   valueBytesMaxOf,
 } from "../../serving/mod.ts";
-import { BAD_VALUE, contentOf, failedPart, recordOf } from "../body/record-parts.ts";
+import {
+  BAD_VALUE,
+  contentOf,
+  failedPart,
+  recordOf,
+  runOf,
+  type SentPart,
+} from "../body/record-parts.ts";
 import { clockWarnings, scheduleChangesOf, timerWarnings } from "../body/schedule-parts.ts";
 import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf } from "../guards.ts";
@@ -96,7 +106,8 @@ class Transactor implements WriteHandler {
       { idempotency_key: named.value && decodeText(named.value), ...read.value },
       ackOf(ack, timeoutMs),
       grant,
-      query.value.wide_headers === true ? config.messageBytesMax : 0,
+      config.messageBytesMax,
+      query.value.wide_headers === true,
     );
     if (!made.ok) return made.error;
     const transaction = made.value;
@@ -108,10 +119,12 @@ class Transactor implements WriteHandler {
     let outcome: TransactionOutcome = { raftIndex: 0, produced: [], cas: [] };
     const maker: ReplyMaker = (_first, _count, _partition, _index, synced, duplicate, timed) => {
       if (duplicate !== DUPLICATE.yes) {
-        for (const { topic, value } of transaction.produce) {
-          const traffic = this.#services.traffic.of(broker.topic(topic)?.id ?? 0);
-          traffic.recordsIn += 1;
-          traffic.bytesIn += value.length;
+        for (const part of transaction.produce) {
+          const traffic = this.#services.traffic.of(broker.topic(part.topic)?.id ?? 0);
+          for (const { value } of recordsOf(part)) {
+            traffic.recordsIn += 1;
+            traffic.bytesIn += value.length;
+          }
         }
       }
       return transactionReply(transaction, outcome, synced, duplicate === DUPLICATE.yes, timed);
@@ -144,7 +157,7 @@ class Transactor implements WriteHandler {
     const { broker, config } = this.#services;
     const maxOf = (topic: string): number => valueBytesMaxOf(config, broker.topic(topic));
     return (
-      firstOf(produce, ({ topic, value }, at) => oversize("produce", at, value, maxOf(topic))) ??
+      firstOf(produce, (part, at) => oversizeRecord(part, at, maxOf(part.topic))) ??
       firstOf(kv, ({ value }, at) => oversize("kv", at, value, config.recordBytesMax)) ??
       firstOf(schedules, (one) =>
         one.op === "set"
@@ -170,6 +183,13 @@ function oversize(
   });
 }
 
+/** Refuses the first record of the part at `at` in `produce` whose value is too large. */
+const oversizeRecord = (part: ProducePart, at: number, bytesMax: number): Refusal | undefined =>
+  firstOf(recordsOf(part), ({ value }, i) => {
+    const refusal = oversize("produce", at, value, bytesMax);
+    return refusal && namingRecord(refusal, part, i);
+  });
+
 /** Refuses headers that keep their limit in characters, but not in bytes. */
 function wideHeaders({ produce = [] }: v.InferOutput<typeof TransactionBody>): Refusal | undefined {
   const at = produce.findIndex(
@@ -185,7 +205,8 @@ function transactionOf(
   body: v.InferOutput<typeof TransactionBody>,
   ack: Transaction["ack"],
   grant: Grant,
-  wideBytesMax: number,
+  messageBytesMax: number,
+  isWide: boolean,
 ): Result<Transaction, Refusal> {
   const { expect = [], produce = [], kv = [], idempotency_key: name } = body;
   const commit = (body.commit ?? []).flatMap((one, part) => {
@@ -231,12 +252,8 @@ function transactionOf(
       expectations.push({ kind: "group", topic, group, partition, committedOffset });
     }
   }
-  const records: TransactionRecord[] = [];
-  for (const [at, part] of produce.entries()) {
-    const record = recordOf(part, wideBytesMax);
-    if (!record.ok) return failedPart(record.error, "produce", at);
-    records.push({ topic: part.topic, partition: part.partition ?? -1, ...record.value });
-  }
+  const records = producedBy(produce, grant, messageBytesMax, isWide);
+  if (!records.ok) return records;
   const keys: TransactionKey[] = [];
   /** The last operation on each key, however its namespace is percent-encoded. */
   const seen = new Map<string, KeyPart>();
@@ -261,13 +278,37 @@ function transactionOf(
   return succeed({
     idempotencyKey,
     expect: expectations,
-    produce: records,
+    produce: records.value,
     commit,
     kv: keys,
     settle,
     schedules: schedules.value,
     ack,
   });
+}
+
+/** Decodes the parts of `produce`. */
+function producedBy(
+  sent: readonly SentPart[],
+  grant: Grant,
+  messageBytesMax: number,
+  isWide: boolean,
+): Result<readonly ProducePart[], Refusal> {
+  const parts: ProducePart[] = [];
+  let countMax = RUN_RECORDS_MAX;
+  for (const [at, part] of sent.entries()) {
+    if ((part.records_b64 ?? part.expected_offset) === undefined) {
+      const record = recordOf(part, isWide ? messageBytesMax : 0);
+      if (!record.ok) return failedPart(record.error, "produce", at);
+      parts.push({ topic: part.topic, partition: part.partition ?? -1, ...record.value });
+    } else {
+      const run = runOf(part, countMax, grant, messageBytesMax);
+      if (!run.ok) return failedPart(run.error, "produce", at);
+      countMax -= run.value.records.length;
+      parts.push(run.value);
+    }
+  }
+  return succeed(parts);
 }
 
 const KEY_RULE = "must be namespace/key, with % and / in the namespace percent-encoded";

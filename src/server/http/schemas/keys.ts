@@ -5,6 +5,7 @@ import { limits } from "../../../base/config/mod.ts";
 import { HEADER_LIST_RULE } from "../../../base/model/header-list.ts";
 import { KV_KEY_BYTES_MAX, KV_TTL_MS_MAX } from "../../../base/model/kv.ts";
 import { EVERY_MS_MIN } from "../../../base/model/schedule.ts";
+import { RUN_RECORDS_MAX } from "../../../base/model/transaction.ts";
 import { committer } from "./members.ts";
 import {
   anyCase,
@@ -315,6 +316,18 @@ export const TransactionBody = v.object({
       v.object({
         topic: nameInBody("Name of the topic."),
         ...recordMembers,
+        records_b64: v.optional(
+          base64InBody(
+            `In the place of one record: consecutive records for \`partition\` as base64, each encoded as for \`produce-encoded\`. They count as one part, and \`produced\` has the offset of the first. A transaction takes ${RUN_RECORDS_MAX} such records.`,
+          ),
+        ),
+        expected_offset: v.optional(
+          integerInBody(
+            0,
+            SAFE_MAX,
+            "Only with `records_b64`: the offset that the first record must get.",
+          ),
+        ),
       }),
     ),
   ),

@@ -3,13 +3,9 @@
 // resumes the restore.
 
 import { dirname } from "node:path";
-import { limits } from "../../base/config/mod.ts";
 import { assert } from "../../base/lib/assert.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { withDueTime } from "../../base/model/due-time.ts";
-import { isText, listedHeaders, plainOf } from "../../base/model/header-list.ts";
-import { putRecord, recordSize } from "../../base/model/record.ts";
 import { TRANSACTION_PARTS_MAX } from "../../base/model/transaction.ts";
 import {
   openBackup,
@@ -19,25 +15,15 @@ import {
 } from "../../engine/log/mod.ts";
 import { isLabel, LABEL_RULE, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
-import { type Fields, percentEncoded } from "./client/plan.ts";
+import type { Fields } from "./client/plan.ts";
 import { type Ask, Connection } from "./connection.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
-import { NodeUnavailable, readAuthorities, unavailable } from "./node-client.ts";
+import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
+import { isLarge, type Outgoing, refusalOf, Sender } from "./sender.ts";
 import type { Output } from "./terminal.ts";
 import { tokenOf } from "./token.ts";
 
-/**
- * Maximum bytes of keys, values and headers in one transaction of a topic restore. A larger record
- * is sent alone: as a plain body if its key and headers fit the head of a request.
- */
-const BATCH_BYTES = 256 << 10;
-/** Maximum headers in one transaction: a JSON body has a limited number of items. */
-const BATCH_HEADERS = 5000;
-/** Maximum bytes of a record in a transaction: as base64, it still fits the default limit of a body. */
-const JSON_RECORD_BYTES = 11 << 20;
-/** Maximum characters of a key and headers in the head of a request, which may have 16 KiB. */
-const HEAD_CHARS = 12_000;
 /** A topic with default settings takes values of this size, and event times this far ahead. */
 const DEFAULT_VALUE_BYTES = 1 << 20;
 const DEFAULT_AHEAD_MS = 3_600_000;
@@ -163,11 +149,6 @@ class TargetPartition {
   }
 }
 
-/** A record to restore from a backup, with the offset that it must get in the target topic. */
-interface NextRecord extends StoredRecord {
-  readonly nextOffset: number;
-}
-
 /** What decides in which partition a key lies. */
 interface Shape {
   readonly partitions: number;
@@ -204,11 +185,8 @@ class Target {
   readonly #url: URL;
   readonly #topic: string;
   readonly #act: string;
-  #topicId = 0;
+  readonly #sender: Sender<Outgoing>;
   #partitions: readonly TargetPartition[] = [];
-  #batch: NextRecord[] = [];
-  #batchBytes = 0;
-  #batchHeaders = 0;
   /** The limits that are lifted until the restore ends, each with the value that resets it. */
   readonly #lifted: Record<string, null> = {};
 
@@ -217,6 +195,11 @@ class Target {
     this.#topic = topic;
     this.#act = `restore the topic ${topic}`;
     this.#ask = connection.asking(this.#act);
+    this.#sender = new Sender(this.#ask, {
+      marks: [],
+      mend: (error) =>
+        Promise.reject(refusalOf(error)["error"] === "offset_mismatch" ? this.#isOther() : error),
+    });
   }
 
   /** Number of records that an earlier run of the restore has stored. */
@@ -231,7 +214,7 @@ class Target {
   async open(shape: Shape, hasKeys: () => boolean): Promise<void> {
     const show = () => this.#ask(`/broker/topics/${this.#topic}?consistency=linearizable`);
     const found = await show().catch((error: unknown) => {
-      if (error instanceof NodeUnavailable && error.refusal["error"] === "topic_not_found") return;
+      if (refusalOf(error)["error"] === "topic_not_found") return;
       throw error;
     });
     const obstacle = found && obstacleIn(found, shape, hasKeys);
@@ -242,9 +225,7 @@ class Target {
         `${obstacle}. Delete the topic, or restore it under another name with --as`,
       );
     await this.#ask("/broker/topics", { name: this.#topic, ...shape });
-    const shown = await show();
-    this.#topicId = Number(shown["topic_id"]);
-    this.#partitions = endsOf(shown).map((next) => new TargetPartition(next));
+    this.#partitions = endsOf(await show()).map((next) => new TargetPartition(next));
   }
 
   /** Gives the topic its settings. That comes last, because they may refuse records that were stored before they were set. */
@@ -291,25 +272,17 @@ class Target {
     if (record.eventTimeMs > Date.now() + DEFAULT_AHEAD_MS)
       await this.#lift("message.timestamp.after.max.ms", `${Number.MAX_SAFE_INTEGER}`);
     if (partition.taken <= partition.found) return;
-    const next = { ...record, nextOffset: partition.taken - 1 };
-    const headerBytes =
-      record.headers.length === 0 ? 0 : Buffer.byteLength(JSON.stringify(headersOf(record)));
-    const bytes = record.value.length + (record.key?.length ?? 0) + headerBytes;
-    const isPlain = bytes > BATCH_BYTES && fitsRequestHead(record);
-    const isAlone = isPlain || bytes > JSON_RECORD_BYTES || record.headers.length > BATCH_HEADERS;
-    const isFull =
-      this.#batch.length === TRANSACTION_PARTS_MAX ||
-      this.#batchHeaders + record.headers.length > BATCH_HEADERS;
-    if (isAlone || isFull || this.#batchBytes + bytes > BATCH_BYTES) await this.#flush();
-    if (isAlone) return isPlain ? this.#storePlain(next) : this.#storeEncoded(next);
-    this.#batch.push(next);
-    this.#batchBytes += bytes;
-    this.#batchHeaders += record.headers.length;
+    const next = { ...record, topic: this.#topic, expectedOffset: partition.taken - 1 };
+    if (isLarge(next)) {
+      await this.#sender.flush();
+      await this.#sender.storeAlone(next);
+    } else await this.#sender.add(next);
+    this.stored += 1;
   }
 
   /** Ends a topic restore: writes the buffered records, and commits offsets for the consumer groups that have none yet. */
   async finish(positions: readonly StoredPosition[]): Promise<void> {
-    await this.#flush();
+    await this.#sender.flush();
     const known = await this.#knownGroups();
     const commits = positions.flatMap(({ group, partition, committedOffset }) => {
       const count = this.#partitions[partition]?.countTo(committedOffset) ?? 0;
@@ -336,60 +309,6 @@ class Target {
     }
   }
 
-  /** Writes the buffered records of the backup to the target topic in one transaction. */
-  async #flush(): Promise<void> {
-    const batch = this.#batch;
-    if (batch.length === 0) return;
-    this.#batch = [];
-    this.#batchBytes = 0;
-    this.#batchHeaders = 0;
-    const produce = batch.map((record) => ({
-      topic: this.#topic,
-      partition: record.partition,
-      ...(record.key !== undefined && { key_b64: record.key.toBase64() }),
-      ...(record.headers.length > 0 && headersOf(record)),
-      ...(record.eventTimeMs !== -1 && { event_time_ms: record.eventTimeMs }),
-      value_b64: base64Of(record),
-    }));
-    const [{ partition, nextOffset }] = batch as [NextRecord, ...NextRecord[]];
-    const key = repeatKey(this.#topicId, partition, nextOffset);
-    const { produced } = await this.#ask("/broker/txn?wide_headers=1", {
-      produce,
-      idempotency_key: key,
-    });
-    const offsets = produced as readonly { readonly offset: number }[];
-    if (batch.some(({ nextOffset }, i) => offsets[i]?.offset !== nextOffset)) throw this.#isOther();
-    this.stored += batch.length;
-  }
-
-  /** Restores a large record whose key and headers fit the head of a request. */
-  async #storePlain(record: NextRecord): Promise<void> {
-    const { key, value, eventTimeMs } = record;
-    const timed = eventTimeMs === -1 ? "" : `&event_time_ms=${eventTimeMs}`;
-    const keyed = key === undefined ? "" : `&key=${percentEncoded(key)}`;
-    await this.#ask(
-      `${this.#pathOf("produce", record)}${keyed}${timed}`,
-      value,
-      Object.fromEntries(pairsOf(record).map(([name, text]) => [`record-${name}`, text])),
-    );
-    this.stored += 1;
-  }
-
-  /** Restores a record that no other request can carry. */
-  async #storeEncoded(record: NextRecord): Promise<void> {
-    const { key, headers, value, traits } = plainOf(record);
-    const body = new Uint8Array(
-      recordSize(key?.length ?? -1, headers?.length ?? -1, value.length, traits),
-    );
-    putRecord(body, 0, key, headers, value, 0, value.length, traits);
-    await this.#ask(this.#pathOf("produce-encoded", record), body);
-    this.stored += 1;
-  }
-
-  #pathOf(route: string, { partition, nextOffset }: NextRecord): string {
-    return `/broker/topics/${this.#topic}/${route}?partition=${partition}&expected_offset=${nextOffset}&idempotency_key=${repeatKey(this.#topicId, partition, nextOffset)}`;
-  }
-
   #isOther(): Error {
     return unavailable(
       this.#url,
@@ -399,41 +318,5 @@ class Target {
   }
 }
 
-/** The idempotency key of a restore request, made from the place of its first record. The keys of transactions are shared by all topics. */
-const repeatKey = (topicId: number, partition: number, offset: number): string =>
-  `ayder.restore.${topicId}.${partition}.${offset}`;
-
 const base64Of = ({ value, isNull }: StoredRecord): string | null =>
   isNull ? null : value.toBase64();
-
-const pairsOf = ({ headers }: StoredRecord): (readonly [string, string])[] =>
-  headers.map(({ name, value }) => [decodeText(name), value ? decodeText(value) : ""]);
-
-/** The headers of a record as `headers`; as `header_list` if that would change or refuse them. */
-function headersOf(record: StoredRecord): object {
-  const pairs = pairsOf(record);
-  const headers = Object.fromEntries(pairs);
-  const names = Object.keys(headers);
-  const isExact = record.headers.every(isText) && pairs.every(([name], i) => name === names[i]);
-  return isExact && JSON.stringify(headers).length <= limits.RECORD_HEADERS_BYTES_MAX
-    ? { headers }
-    : { header_list: listedHeaders(record.headers) };
-}
-
-/** Whether the URL and the headers of a request can carry a record's key and headers unchanged. A node reads them sorted by name. */
-function fitsRequestHead(record: StoredRecord): boolean {
-  const { key, isNull } = record;
-  const pairs = pairsOf(record);
-  return (
-    !isNull &&
-    3 * (key?.length ?? 0) + JSON.stringify(pairs).length < HEAD_CHARS &&
-    key?.length !== 0 &&
-    pairs.length <= 50 &&
-    pairs.every(
-      ([name, text], i) =>
-        /^[a-z0-9_.-]+$/.test(name) &&
-        /^[!-~]+( +[!-~]+)*$/.test(text) &&
-        name > (pairs[i - 1]?.[0] ?? ""),
-    )
-  );
-}

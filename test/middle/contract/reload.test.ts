@@ -128,7 +128,7 @@ test("a bad line is named before anything is stored", async () => {
 });
 
 test("a run that is killed after each write stores every record once", async () => {
-  const values = Array.from({ length: 1500 }, (_, i) => `${i}`.repeat(i === 1200 ? 100_000 : 1));
+  const values = Array.from({ length: 5500 }, (_, i) => `${i}`.repeat(i === 5200 ? 100_000 : 1));
   const file = await fileOf(values.map((value) => record("cut", { value })));
   let child: Bun.Subprocess;
   using proxy = Bun.serve({
@@ -152,6 +152,27 @@ test("a run that is killed after each write stores every record once", async () 
   }
   expect(kills).toBe(6);
   expect((await exported("cut")).map(({ value }) => value)).toEqual(values);
+});
+
+test("a record whose offset an earlier run has noted is not stored again, whatever its size", async () => {
+  await ask("/broker/topics", { name: "noted", partitions: 1 });
+  const file = await fileOf(["a", "b"].map((value) => record("noted", { value })));
+  const key = `ayder-reload/${Bun.SHA256.hash(await Bun.file(file).bytes(), "hex")}`;
+  await ask("/broker/txn", {
+    produce: [{ topic: "noted", value: "a" }],
+    kv: [{ op: "put", key, value: { line: 0, offset: 0 } }],
+  });
+
+  expect(await reload(file)).toMatchObject({ records: 1 });
+  expect((await exported("noted")).map(({ value }) => value)).toEqual(["a", "b"]);
+});
+
+test("records for more partitions than a transaction has parts are all stored", async () => {
+  const lines = Array.from({ length: 1280 }, (_, i) =>
+    record(`spread${i >> 8}`, { partition: i % 256, value: "x" }),
+  );
+  expect(await reload(await fileOf(lines))).toMatchObject({ records: 1280 });
+  expect(await exported("spread4")).toHaveLength(256);
 });
 
 test("a reload and the restore of a topic keep the time at which a delayed job is due", async () => {

@@ -8,7 +8,7 @@ import { startGate } from "../../support/process/gate.ts";
 import { program, runCommand, startNode, waitUntil } from "../../support/process/node.ts";
 import { startRelay } from "../../support/process/relay.ts";
 
-const ROWS = 60_000;
+const ROWS = 240_000;
 const csvOf = (rows: number): string =>
   `id,user\n${Array.from({ length: rows }, (_, id) => `${id},u${id % 7}\n`).join("")}`;
 
@@ -145,7 +145,7 @@ test("an import whose topic is created again meanwhile says how to get every row
   const directory = testDirectory();
   await using node = await startNode({ dataDir: join(directory, "data") });
   const file = join(directory, "rows.csv");
-  await Bun.write(file, csvOf(3000));
+  await Bun.write(file, csvOf(15_000));
   const remove = () =>
     fetch(`${node.url}/broker/topics/t`, {
       method: "DELETE",
@@ -160,11 +160,11 @@ test("an import whose topic is created again meanwhile says how to get every row
 
   const { code, err } = await runCommand(["import", "t", file, "--url", relay.url]);
 
-  expect(await countOf(node.url)).toBeWithin(1, 3000);
+  expect(await countOf(node.url)).toBeWithin(1, 15_000);
   expect([code, err]).toEqual([1, expect.stringContaining("delete it before you run")]);
   await remove();
   expect((await runCommand(["import", "t", file, "--url", node.url])).code).toBe(0);
-  expect(await countOf(node.url)).toBe(3000);
+  expect(await countOf(node.url)).toBe(15_000);
 }, 300_000);
 
 test.each([true, false])(

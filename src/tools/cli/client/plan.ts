@@ -186,7 +186,7 @@ export function fromBase64(name: string, text: string): Uint8Array {
 }
 
 /** Percent-encodes a text or any bytes for a URL. */
-export const percentEncoded = (value: string | number | Uint8Array): string =>
+const percentEncoded = (value: string | number | Uint8Array): string =>
   value instanceof Uint8Array
     ? decodeLatin1(value).replaceAll(
         /[^\w.-]/g,

@@ -13,7 +13,7 @@ import type { Decimal } from "./csv-column.ts";
 import type { TableOptions } from "./csv-rows.ts";
 import { Destination, type Topic } from "./destination.ts";
 import { jsonRows } from "./json-rows.ts";
-import { type Load, noProgress, progressIn, storedRowsOf, storeRows } from "./load.ts";
+import { forgetRows, type Load, progressIn, storedRowsOf, storeRows } from "./load.ts";
 import { Reporter } from "./reporter.ts";
 import type { Rows } from "./rows.ts";
 import { type Listener, openSource, type Source } from "./source.ts";
@@ -308,9 +308,7 @@ async function store(
     if (!session.isJson) session.output.complain(`Created the topic ${name}`);
   });
   const { loads, startsOver } = await compare(destination, files, topic, given.values);
-  if (startsOver)
-    for (const load of loads)
-      await destination.store([], () => undefined, load.marks, noProgress(load));
+  if (startsOver) for (const load of loads) await forgetRows(destination, load);
   for (const load of loads) {
     const { rows, reporter, skipped } = load;
     const stored = rows.count - skipped;

@@ -1,9 +1,10 @@
-// Stores rows in a topic exactly once. Each transaction has the next rows and the progress of their file, in keys that it
-// changes by compare-and-set. The keys are in the namespace of the topic's name, which every token for the topic covers.
+// The topic of an import, and the keys with the progress of its files, which change together with the rows.
+// The keys are in the namespace of the topic's name, which every token for the topic covers.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
+import type { Partitioner } from "../../../engine/topics/mod.ts";
 import type { Ask } from "../connection.ts";
-import { NodeUnavailable } from "../node-client.ts";
+import { refusalOf, type Mark as SenderMark } from "../sender.ts";
 import { BadInput } from "./bad-input.ts";
 import type { Row, Rows } from "./rows.ts";
 import type { Source } from "./source.ts";
@@ -23,9 +24,7 @@ export interface Progress {
 }
 
 /** A key with the progress of a file. */
-export interface Mark {
-  readonly name: string;
-  cas: number;
+export interface Mark extends SenderMark {
   readonly progress: Progress | undefined;
 }
 
@@ -33,30 +32,30 @@ export interface Mark {
 export interface Topic {
   readonly topic_id: number;
   readonly partitions: number;
+  readonly partitioner?: Partitioner;
   readonly mode: string;
   readonly partition_details: readonly { readonly next_offset: number }[];
 }
 
 const PREFIX = "ayder-import";
 
-const codeOf = (error: unknown): unknown =>
-  error instanceof NodeUnavailable ? error.refusal["error"] : undefined;
+const codeOf = (error: unknown): unknown => refusalOf(error)["error"];
 
 /** The topic of an import. */
 export class Destination {
-  readonly #ask: Ask;
-  readonly #name: string;
+  readonly ask: Ask;
+  readonly name: string;
 
   constructor(ask: Ask, name: string) {
-    this.#ask = ask;
-    this.#name = name;
+    this.ask = ask;
+    this.name = name;
   }
 
   /** Looks the topic up; undefined when it does not exist. */
   async find(): Promise<Topic | undefined> {
     // Reading a key is linearizable, so afterwards a follower knows the current topics too.
     await this.#mark(PREFIX);
-    const found = await this.#read(`/broker/topics/${encodeURIComponent(this.#name)}`);
+    const found = await this.#read(`/broker/topics/${encodeURIComponent(this.name)}`);
     return found as Topic | undefined;
   }
 
@@ -64,7 +63,7 @@ export class Destination {
   async open(onCreated: () => void): Promise<Topic> {
     let topic = await this.find();
     if (topic === undefined) {
-      await this.#ask("/broker/topics", { name: this.#name }).catch((error: unknown) => {
+      await this.ask("/broker/topics", { name: this.name }).catch((error: unknown) => {
         if (codeOf(error) !== "forbidden") throw error;
       });
       topic = await this.find();
@@ -79,8 +78,8 @@ export class Destination {
     throw new FatalError(
       "invalid_arguments",
       topic === undefined
-        ? `The topic ${this.#name} does not exist, and this token cannot create it: run ayder topics create with full access`
-        : `The topic ${this.#name} is a rocket topic, which has no transactions: use ayder produce`,
+        ? `The topic ${this.name} does not exist, and this token cannot create it: run ayder topics create with full access`
+        : `The topic ${this.name} is a rocket topic, which has no transactions: use ayder produce`,
     );
   }
 
@@ -99,57 +98,30 @@ export class Destination {
   async checkSize({ longest, advice }: Rows, hasTopic = true): Promise<void> {
     if (longest === undefined) return;
     const { key, value } = longest;
-    const expect = [{ kv: `${this.#name}/${PREFIX}`, cas: Number.MAX_SAFE_INTEGER }];
+    const expect = [{ kv: `${this.name}/${PREFIX}`, cas: Number.MAX_SAFE_INTEGER }];
     try {
-      await this.#ask("/broker/txn", {
+      await this.ask("/broker/txn", {
         expect,
         ...(hasTopic
-          ? { produce: [{ topic: this.#name, key, value }] }
-          : { kv: [{ op: "put", key: `${this.#name}/${PREFIX}`, value }] }),
+          ? { produce: [{ topic: this.name, key, value }] }
+          : { kv: [{ op: "put", key: `${this.name}/${PREFIX}`, value }] }),
       });
     } catch (error) {
       if (codeOf(error) === "cas_mismatch") return;
-      throw explained(error, [longest], advice);
+      throw explained(error, longest, advice);
     }
   }
 
-  /** Stores rows together with the progress after them, unless someone else has changed the marks. */
-  async store(
-    rows: readonly Row[],
-    partitionOf: (row: Row) => number | undefined,
-    marks: readonly Mark[],
-    progress: Progress,
-  ): Promise<void> {
-    const topic = this.#name;
-    const body = {
-      // Only for a retry within this run, whose first attempt may have been stored.
-      idempotency_key: crypto.randomUUID(),
-      expect: marks.map(({ name, cas }) => ({ kv: `${topic}/${name}`, cas })),
-      produce: rows.map((row) => ({
-        topic,
-        partition: partitionOf(row),
-        key: row.key,
-        value: row.value,
-      })),
-      kv: marks.map(({ name }) => ({ op: "put", key: `${topic}/${name}`, value: progress })),
-    };
-    // The progress must survive the leader, whatever the node's default is.
-    const reply = await this.#ask("/broker/txn?ack=majority", body).catch((error: unknown) => {
-      throw explained(error, rows);
-    });
-    const written = reply["kv"] as readonly { readonly cas: number }[];
-    for (const [at, mark] of marks.entries()) mark.cas = written[at]?.cas ?? 0;
-  }
-
   async #mark(name: string): Promise<Mark> {
-    const found = await this.#read(`/kv/${encodeURIComponent(this.#name)}/${name}`);
-    if (found === undefined) return { name, cas: 0, progress: undefined };
+    const found = await this.#read(`/kv/${encodeURIComponent(this.name)}/${name}`);
+    const key = `${this.name}/${name}`;
+    if (found === undefined) return { key, cas: 0, progress: undefined };
     const progress = JSON.parse(Buffer.from(String(found["value"]), "base64").toString());
-    return { name, cas: Number(found["cas"]), progress };
+    return { key, cas: Number(found["cas"]), progress };
   }
 
   #read(path: string): Promise<Record<string, unknown> | undefined> {
-    return this.#ask(path).catch((error: unknown) => {
+    return this.ask(path).catch((error: unknown) => {
       if (codeOf(error) === "not_found" || codeOf(error) === "topic_not_found") return undefined;
       throw error;
     });
@@ -157,13 +129,16 @@ export class Destination {
 }
 
 /** Says what the refusal of a transaction means for the import. */
-function explained(error: unknown, rows: readonly Row[], advice = ""): unknown {
+export function explained(
+  error: unknown,
+  row: Pick<Row, "line"> | undefined,
+  advice = "",
+): unknown {
   if (codeOf(error) === "cas_mismatch")
     return new FatalError("check_failed", "Another ayder import is storing the same file");
-  if (!(error instanceof NodeUnavailable) || codeOf(error) !== "payload_too_large") return error;
-  const { failed, message } = error.refusal as { failed?: { produce?: number }; message: string };
-  const row = rows[failed?.produce ?? (rows.length === 1 ? 0 : -1)];
-  return row === undefined
-    ? error
-    : new BadInput(`is too long for the node: ${message}${advice}`, row.line);
+  if (row === undefined || codeOf(error) !== "payload_too_large") return error;
+  return new BadInput(
+    `is too long for the node: ${refusalOf(error)["message"]}${advice}`,
+    row.line,
+  );
 }

@@ -1,13 +1,23 @@
-// Decides where the import of a file continues, and sends its rows in transactions, one at a time and so in order.
+// Decides where the import of a file continues, and sends the rest of its rows.
 
+import { encodeText } from "../../../base/lib/bytes.ts";
+import { choosePartition, UNNAMED_PARTITIONER } from "../../../engine/topics/mod.ts";
+import type { Ask } from "../connection.ts";
+import { isLarge, type Outgoing, Sender } from "../sender.ts";
 import { BadInput } from "./bad-input.ts";
-import type { Destination, Mark, Progress, Topic } from "./destination.ts";
+import {
+  type Destination,
+  explained,
+  type Mark,
+  type Progress,
+  type Topic,
+} from "./destination.ts";
 import type { Row, Rows } from "./rows.ts";
 import type { Listener } from "./source.ts";
 
-/** A transaction has 1,000 parts, and the progress takes four of them. */
-const BATCH_ROWS_MAX = 996;
-const BATCH_CHARS_MAX = 524_288;
+/** So many rows go to one partition if they have no key, so that a small file keeps its order. */
+const TURN_ROWS_MAX = 996;
+const TURN_CHARS_MAX = 524_288;
 
 /** One file on its way into a topic. */
 export interface Load {
@@ -41,7 +51,7 @@ export const progressIn = (mark: Mark | undefined, topic: Topic): Progress | und
   mark?.progress?.topic_id === topic.topic_id ? mark.progress : undefined;
 
 /** The progress of an import that starts at the first row. */
-export const noProgress = ({ topic, rows, isAgain }: Load): Progress => ({
+const noProgress = ({ topic, rows, isAgain }: Load): Progress => ({
   topic_id: topic.topic_id,
   stored: 0,
   rows: rows.count,
@@ -97,40 +107,79 @@ async function digestsOf(rows: Rows, count: number): Promise<Digests> {
   return hasher.digests();
 }
 
-/** Stores the rows after the first `skipped`. Prepares each transaction while the node works on the one before. */
+/** A row as a record. */
+type SentRow = Outgoing & Pick<Row, "line">;
+
+const senderOf = (ask: Ask, { marks }: Load, progress: () => Progress): Sender<SentRow> =>
+  new Sender<SentRow>(ask, {
+    marks,
+    progress,
+    mend: (error, failed) => Promise.reject(explained(error, failed)),
+  });
+
+/** Resets the progress of a file, so that all its rows are stored again. */
+export const forgetRows = ({ ask }: Destination, load: Load): Promise<void> =>
+  senderOf(ask, load, () => noProgress(load)).transact();
+
+/** Returns a function that chooses the partition of each next row. */
+function placerOf({ topic, partition }: Load): (row: Row, key: Uint8Array | undefined) => number {
+  const { partitions, partitioner = UNNAMED_PARTITIONER } = topic;
+  let [rows, chars, turn] = [0, 0, Math.floor(Math.random() * partitions)];
+  return (row, key) => {
+    const rowChars = row.value.length + (row.key?.length ?? 0);
+    if (rows === TURN_ROWS_MAX || chars + rowChars > TURN_CHARS_MAX)
+      [rows, chars, turn] = [0, 0, (turn + 1) % partitions];
+    rows += 1;
+    chars += rowChars;
+    return partition ?? (key === undefined ? turn : choosePartition(key, partitions, partitioner));
+  };
+}
+
+/** Stores the rows after the first `skipped`. */
 export async function storeRows(
-  destination: Destination,
+  { ask, name: topic }: Destination,
   load: Load,
   skipped: number,
 ): Promise<void> {
-  const { rows, marks, topic, partition } = load;
+  const { rows } = load;
   const hasher = hasherOf(rows);
-  let batch: Row[] = [];
-  let [seen, chars, turn] = [0, 0, Math.floor(Math.random() * topic.partitions)];
-  let underWay: Promise<void> = Promise.resolve();
-  const send = async (): Promise<void> => {
-    const progress = { ...noProgress(load), stored: seen, ...hasher.digests() };
-    // Rows without a key stay together, so that a small file keeps its order.
-    const next = turn++ % topic.partitions;
-    const partitionOf = ({ key }: Row) => partition ?? (key === undefined ? next : undefined);
-    await underWay;
-    underWay = destination.store(batch, partitionOf, marks, progress);
-    // Its failure is thrown where it is awaited.
-    underWay.catch(() => undefined);
-    [batch, chars] = [[], 0];
+  const partitionOf = placerOf(load);
+  let seen = 0;
+  const progress = (): Progress => ({ ...noProgress(load), stored: seen, ...hasher.digests() });
+  const count = (row: Row): void => {
+    hasher.add(row);
+    seen += 1;
   };
-  for await (const some of rows.read()) {
-    for (const row of some) {
-      const rowChars = row.value.length + (row.key?.length ?? 0);
-      if (batch.length === BATCH_ROWS_MAX || (chars > 0 && chars + rowChars > BATCH_CHARS_MAX))
-        await send();
-      hasher.add(row);
-      if (++seen <= skipped) continue;
-      batch.push(row);
-      chars += rowChars;
+  const sender = senderOf(ask, load, progress);
+  const store = async (row: Row): Promise<void> => {
+    const key = row.key === undefined ? undefined : encodeText(row.key);
+    const [value, partition, { line }] = [encodeText(row.value), partitionOf(row, key), row];
+    const record = {
+      topic,
+      partition,
+      key,
+      headers: [],
+      value,
+      isNull: false,
+      eventTimeMs: -1,
+      line,
+    };
+    if (!isLarge(record)) {
+      await sender.add(record);
+      return count(row);
     }
-  }
+    // As text, a long row still fits one transaction with its progress: `checkSize` has tried that form.
+    await sender.flush();
+    count(row);
+    await sender.transact(
+      { produce: [{ topic, partition, key: row.key, value: row.value }] },
+      record,
+    );
+  };
+  for await (const some of rows.read())
+    for (const row of some)
+      if (seen < skipped) count(row);
+      else await store(row);
   if (seen !== rows.count) throw new BadInput("The file has changed while it was read");
-  if (batch.length > 0) await send();
-  await underWay;
+  await sender.flush();
 }

@@ -1,5 +1,5 @@
 // Reads sealed files through read-only mappings, where that cannot block or fail: the range is within the file, and in the page
-// cache. Every other read is left to the disk backend, which reports errors. ADR 31 names the risk that remains.
+// cache. Every other read is left to the disk backend, which reports errors. docs/design/decisions.md names the risk that remains.
 
 import { statfsSync } from "node:fs";
 import type { DiskFile, DiskJob } from "../../engine/log/mod.ts";

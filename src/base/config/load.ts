@@ -146,7 +146,7 @@ const QUERY_BYTES_MAX = 1024 ** 3;
 /** Bytes assumed per key of the key-value store, to derive the maximum number of keys when RF_SHARED_ENTRIES is not set. */
 const BYTES_PER_KEY = 256;
 
-/** Minimum number of processors for HTTP threads: with fewer, they gave no speedup (docs/adr/0015-http-threads.md). */
+/** Minimum number of processors for HTTP threads: with fewer, they gave no speedup (docs/design/decisions.md). */
 const PROCESSORS_FOR_THREADS = 4;
 
 /** The most HTTP threads. With `auto`, one processor is left for the main thread, which owns the log. */

@@ -4,7 +4,7 @@
 /** CRC-32 of `bytes`, continued from `seed`: `crc32(b, crc32(a))` is the checksum of `a` followed by `b`. */
 export const crc32 = (bytes: Uint8Array, seed = 0): number => Bun.hash.crc32(bytes, seed) >>> 0;
 
-/** A 32-bit hash (xxHash32). It must not change where `docs/format.md` makes it a part of the format. */
+/** A 32-bit hash (xxHash32). It must not change where `docs/design/format.md` makes it a part of the format. */
 export const hash32 = (bytes: Uint8Array, seed = 0): number => Bun.hash.xxHash32(bytes, seed) >>> 0;
 
 /** Writes the SHA-256 of `bytes` to the eight words of `into`. */

@@ -1,6 +1,6 @@
 // Commands as bytes: the instructions that log entries carry, and the items of saved state (snapshots, deltas). Every command
 // states a result that the leader has decided, not a request, so any node can apply, verify or skip it. Drawn in
-// docs/format.md.
+// docs/design/format.md.
 //
 //   kind u8 | body length u24 | body
 

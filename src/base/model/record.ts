@@ -1,4 +1,4 @@
-// A record as bytes: the same on disk, on the wire to peers and in memory. Drawn in docs/format.md.
+// A record as bytes: the same on disk, on the wire to peers and in memory. Drawn in docs/design/format.md.
 //
 //   flags u8 | [codec u8] | [timestamp delta, varint] | [event time i48] | [key length, varint | key]
 //   | [headers length, varint | headers] | value length, varint | value

@@ -39,7 +39,7 @@ export interface Rights {
   readonly topics: Readonly<Partial<Record<Access, Patterns>>>;
   /** The groups, queues and transactional ids that it may change. Undefined: all. */
   readonly groups?: Patterns | undefined;
-  /** The owner of its names and shares (ADR 24). */
+  /** The owner of its names and shares (docs/design/decisions.md). */
   readonly scope: Scope;
   /** What precedes the idempotency keys of its transactions. */
   readonly keyPrefix: string;

@@ -1,5 +1,5 @@
 // The names of all objects in a bucket, relative to the configured prefix. Numbers are padded with zeros, so that a listing returns
-// the objects of a folder in their order. docs/format.md lists them, and describes their contents.
+// the objects of a folder in their order. docs/design/format.md lists them, and describes their contents.
 
 /** A log object: the entries from `first` to `last`, and the time and checksum of the last one. */
 export interface LogName {

@@ -1,6 +1,6 @@
 // The repair of a single node's data directory. Lost records become holes, and a command that
 // cannot be read ends the log. The files are the business of `log/repair/`; this decides which
-// commands tell the state about the loss (ADR 28).
+// commands tell the state about the loss (docs/design/decisions.md).
 //
 // `planRepair` changes nothing, so its report can be shown first. It takes these steps:
 //

@@ -1,7 +1,7 @@
 // The log on disk: segments, entries, their checksums and indexes, recovery, and the interface to the disk. It does not
 // interpret commands and never acknowledges a write: it only reports what is durable. It guarantees: no byte of a segment is
 // written twice; one write is in flight; entries that were synced are found again, or the node stops. Called by `replica/`;
-// the disks are in `io/`. Format: docs/format.md. Design decisions: docs/adr.
+// the disks are in `io/`. Format: docs/design/format.md. Design decisions: docs/design/decisions.md.
 //
 // DESIGN.md has the design, and CRASHES.md what each crash leaves behind.
 

@@ -44,7 +44,7 @@ export type Partitioner = (typeof PARTITIONERS)[number];
 /** The hash of stored data that names none. */
 export const UNNAMED_PARTITIONER: Partitioner = "xxhash32";
 
-/** The partition for a record key. docs/format.md fixes the algorithms: if one changed, records of one key would be in two partitions. */
+/** The partition for a record key. docs/design/format.md fixes the algorithms: if one changed, records of one key would be in two partitions. */
 export function choosePartition(
   key: Uint8Array,
   partitions: number,

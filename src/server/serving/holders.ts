@@ -7,7 +7,7 @@
 //   none, it gets a scope of its own. Its prefix always follows from its name.
 // - A short-lived token never exceeds its maker's rights. It gets the scope of its patterns if it
 //   has `write` access, or `read` access from a maker that is not a user. Any other gets the maker's
-//   guest scope. ADR 24 has the reasons.
+//   guest scope. docs/design/decisions.md has the reasons.
 
 import { createHash } from "node:crypto";
 import type { Holder, Token } from "../../base/config/mod.ts";

@@ -42,7 +42,6 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "the tests in the folders bucket run such commands",
   ],
   ["docs/concepts/import.md", "ayder export", "the tests of the export run such commands"],
-  ["docs/testing.md", "", "the commands run other tests"],
   ["docs/concepts/performance.md", "", "the benchmarks take minutes"],
   [
     "docs/concepts/other-languages.md",

@@ -1,4 +1,4 @@
-// A Kafka batch as the data of a chunk (ADR 26). Its base offset and leader epoch, which a fetch writes and its checksum does
+// A Kafka batch as the data of a chunk (docs/design/decisions.md). Its base offset and leader epoch, which a fetch writes and its checksum does
 // not cover, hold what the log knows of it:
 //
 //   65 u8 | codec of the opened records u8 | bytes of the values u24 | bytes after decompression u24

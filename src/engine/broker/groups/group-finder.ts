@@ -1,4 +1,4 @@
-// Finds the group that a client means by a name, among the groups of all scopes. ADR 24 has the rule.
+// Finds the group that a client means by a name, among the groups of all scopes. ../kafka/DESIGN.md has the rule.
 
 import {
   ALL_TOPICS,

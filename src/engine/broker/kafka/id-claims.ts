@@ -1,5 +1,5 @@
 // Decides by topics what scopes cannot decide about a transactional id: who takes it over when rights change, and which of two
-// producers with one name may write a topic. Under each name, a topic belongs to the id that has written it last. ADR 24 has the rule.
+// producers with one name may write a topic. Under each name, a topic belongs to the id that has written it last. DESIGN.md has the rule.
 
 import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
 import { hasName, NO_TOPICS, overlap, ownScope, storedScope } from "../../../base/model/scopes.ts";

@@ -1,4 +1,4 @@
-// Decides which transactional id a client means by a name, and whether it may use it. ADR 24 has the rule.
+// Decides which transactional id a client means by a name, and whether it may use it. DESIGN.md has the rule.
 
 import {
   covers,

@@ -1,4 +1,4 @@
-// Hands out the jobs of a work queue: `JobChoice` chooses them, and `LeaseEntry` writes their leases. ADR 17 shows a job's way.
+// Hands out the jobs of a work queue: `JobChoice` chooses them, and `LeaseEntry` writes their leases. DESIGN.md shows a job's way.
 
 import { isColdWait } from "../../../base/model/cold-reads.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";

@@ -1,6 +1,6 @@
 // The bytes of a pack: an object in the bucket with records of one topic, sorted by partition and compressed in blocks.
 // A reader needs three ranges: the head (header and directory), the table of its partition, and the blocks that it wants.
-// Every parser returns undefined for damaged bytes. docs/format.md describes the layout.
+// Every parser returns undefined for damaged bytes. docs/design/format.md describes the layout.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { ByteWriter, getU64, viewOf } from "../../../base/lib/bytes.ts";

@@ -1,6 +1,6 @@
 // The stream format of a backup: a header that lists all files, the files in pieces with checksums, and a trailer (end mark) whose
 // checksum covers the whole stream. It can be read in pieces of any size, and no data is used before its checksum was
-// verified. Drawn in docs/format.md.
+// verified. Drawn in docs/design/format.md.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { decodeText, encodeText, getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";

@@ -1,4 +1,4 @@
-// The bytes of a segment: header, write frames, entries. docs/format.md describes the whole format. Zero is never a valid
+// The bytes of a segment: header, write frames, entries. docs/design/format.md describes the whole format. Zero is never a valid
 // first word, so that recovery can distinguish preallocated space from the log (hashicorp/raft-wal has the same rule).
 
 import { align8, getU64, isZero, putU64, viewOf } from "../../../base/lib/bytes.ts";

@@ -1,4 +1,4 @@
-// Chooses the scattered segments that become archives, in which each partition's records are together (ADR 27). Sorting
+// Chooses the scattered segments that become archives, in which each partition's records are together (docs/design/decisions.md). Sorting
 // deletes log entries and frees no space, so it waits until no member, bucket or watch can need those entries.
 
 import type { LogHolds } from "../holds.ts";

@@ -1,4 +1,4 @@
-// Makes the bytes that the log stores of a checked batch: the batch itself, if no client could tell, or else its records (ADR 26).
+// Makes the bytes that the log stores of a checked batch: the batch itself, if no client could tell, or else its records (docs/design/decisions.md).
 
 import { convertRecords } from "../../../base/model/batches/convert.ts";
 import { AT, type Memory, memoryOf } from "../../../base/model/batches/layout.ts";

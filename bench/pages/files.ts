@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { bucket } from "./bucket.ts";
-import { headline } from "./headline.ts";
+import { headline, scenario } from "./headline.ts";
 import { KAFKA_PARTS } from "./kafka.ts";
 import { SHORT_PARTS } from "./parts.ts";
 import { type Peers, peers, peersChart } from "./peers.ts";
@@ -13,7 +13,7 @@ import { counted, NOT_MEASURED, type Part, type Results, savedResults } from "./
 
 const PAGES = [
   "README.md",
-  "docs/concepts/performance.md",
+  "docs/concepts/comparison.md",
   "docs/operating/sizing.md",
   "bench/README.md",
 ];
@@ -23,6 +23,7 @@ const MEASURED: Readonly<Record<string, Part>> = {
   ...KAFKA_PARTS,
   peers,
   bucket,
+  scenario,
   headline,
   sizing,
 };

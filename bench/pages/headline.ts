@@ -1,4 +1,4 @@
-// Renders the figures of the README: a few rows of the comparisons, with wins and losses.
+// Renders the figures of the README: three nodes under load, and a few rows of the comparisons, with wins and losses.
 
 import { FIGURES } from "../kafka/loads.ts";
 import { type Compared, KAFKAS, type KafkaName, losses, measuredOf, rounded } from "./kafka.ts";
@@ -52,6 +52,15 @@ function taskCells({ rows }: Tasks<"bullmq">): string[] {
   return cells(title, "tasks/s", { value: Number(ours) }, "BullMQ", { value: Number(theirs) });
 }
 
+/** The first figures of the README: the rate and the latency of three nodes under the load of `published.ts`. */
+export const scenario: Part = (results) => {
+  const it = results<{ readonly rows: readonly (readonly string[])[] }>("published");
+  if (it === undefined) return NOT_MEASURED;
+  const atFullRate = (name: string): string =>
+    rounded(Number(it.rows.find(([label]) => label === name)?.[1]));
+  return `**Three nodes acknowledge ${atFullRate("records/s")} writes a second,** each fsynced on a majority, in a median of ${atFullRate("client, p50 ms")} ms and ${atFullRate("client, p99 ms")} ms at p99. These are [single records of ${it.settings["bytes"]} bytes on ${it.settings["connections"]} connections](bench/README.md#three-nodes-with-many-connections), with all nodes and the load on ${counted(it.cores, "shared core")}.`;
+};
+
 /** The table of the README, with its circumstances. */
 export const headline: Part = (results) => {
   const [kafka, peers] = [results<Compared>("kafka"), results<Peers>("peers")];
@@ -63,6 +72,6 @@ export const headline: Part = (results) => {
       header: ["one node, unless stated", "Ayder", "compared with", ""],
       rows: [...kafkaCells(kafka), ...peerCells(peers), taskCells(tasks)],
     }),
-    `In the [full tables](docs/concepts/performance.md), which add latency, memory and failover, ${losses(kafka.rows)}.`,
+    `In the [full tables](bench/README.md#beside-kafka), which add latency, CPU time and memory, ${losses(kafka.rows)}.`,
   ].join("\n\n");
 };

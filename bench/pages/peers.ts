@@ -87,7 +87,7 @@ export const peers: Part = partOf<Peers>("peers", (summary) => {
   const isBehind = (standingOf(summary, "single", REDIS)?.ratio ?? 0) > 1;
   return [
     `All servers start at once and are interleaved, in ${counted(settings["rounds"], "round")} of ${settings["seconds"]} s. The tables show the median, the lowest and the highest round, and the CPU time of all processes of a server. "To Ayder" divides by the median of Ayder over HTTP/1.1.`,
-    "![Durable writes a second of Ayder and others, one node, batches, three nodes](../../bench/results/peers.svg)",
+    "![Durable writes a second of Ayder and others, one node, batches, three nodes](results/peers.svg)",
     ...sections.flatMap(sectionOf),
     `"No-op baseline" is the upper limit for Ayder: a route on the same HTTP server that reads the body, returns a reply of the same size, and stores nothing.${isBehind ? " At single records, Redis is ahead of Ayder over HTTP/1.1." : ""}`,
     "The systems promise different things when they acknowledge a write:",

@@ -12,7 +12,6 @@ import keys from "../../../docs/concepts/keys.md" with { type: "text" };
 import moving from "../../../docs/concepts/moving.md" with { type: "text" };
 import otherLanguages from "../../../docs/concepts/other-languages.md" with { type: "text" };
 import outbox from "../../../docs/concepts/outbox.md" with { type: "text" };
-import performance from "../../../docs/concepts/performance.md" with { type: "text" };
 import python from "../../../docs/concepts/python.md" with { type: "text" };
 import queues from "../../../docs/concepts/queues.md" with { type: "text" };
 import senders from "../../../docs/concepts/senders.md" with { type: "text" };
@@ -116,8 +115,7 @@ export const MANUAL: readonly Page[] = [
   entry("concepts/kafka", "Kafka clients", kafka, "kafka-differences"),
   entry("concepts/moving", "Migrate from Kafka", moving),
   entry("concepts/engines", "Flink, Spark and Debezium", engines),
-  entry("concepts/comparison", "Comparison", comparison),
-  entry("concepts/performance", "Benchmarks", performance),
+  entry("concepts/comparison", "Comparison and benchmarks", comparison),
   entry("operating/deploy", "Deployment", deploy, "deployment"),
   entry("operating/production", "Production checklist", production),
   entry("operating/kubernetes", "Kubernetes", kubernetes, "chart"),

@@ -42,7 +42,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "the tests in the folders bucket run such commands",
   ],
   ["docs/concepts/import.md", "ayder export", "the tests of the export run such commands"],
-  ["docs/concepts/performance.md", "", "the benchmarks take minutes"],
+  ["docs/concepts/comparison.md", "", "the benchmarks take minutes"],
   [
     "docs/concepts/other-languages.md",
     "",

@@ -17,8 +17,12 @@ const TYPES: Readonly<Record<string, string>> = {
   svg: "image/svg+xml",
   // Browsers display files of these content types instead of downloading them.
   json: "application/json",
+  conf: "text/plain; charset=utf-8",
+  go: "text/plain; charset=utf-8",
+  java: "text/plain; charset=utf-8",
   mjs: "text/plain; charset=utf-8",
   sh: "text/plain; charset=utf-8",
+  toml: "text/plain; charset=utf-8",
   yml: "text/plain; charset=utf-8",
   // Serve `.ts` files as JavaScript: a page's modules import each other with that ending, and browsers check only the content type.
   ts: "text/javascript; charset=utf-8",

@@ -8,6 +8,8 @@ const FILES = readAssets(
   "server/manual/page",
   "../docs/concepts",
   "../docs/examples",
+  "../docs/examples/clients",
+  "../docs/examples/senders",
   "../docs/operating",
 );
 

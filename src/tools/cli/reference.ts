@@ -1,13 +1,15 @@
-// Generates the command-line reference from the table of commands, so that the documentation cannot differ from the program.
+// Generates the index of commands from the table of commands, so that the documentation cannot differ from the program.
 
-import { argumentText, explain, optionText } from "./help.ts";
+import { explain, optionText } from "./help.ts";
 import { allOptionsOf } from "./lookup.ts";
 import type { Option } from "./option.ts";
 import { COMMAND_LIST } from "./table.ts";
 
 const HEAD = `# Command line
 
-Every command has \`--help\`. Every command except \`serve\` has \`--json\`; for \`serve\`, RF_LOG_FORMAT selects the form of log messages.
+This page lists the commands, with examples. \`ayder COMMAND --help\` explains a command with all its arguments and options.
+
+Every command except \`serve\` has \`--json\`; for \`serve\`, RF_LOG_FORMAT selects the form of log messages.
 Commands report errors on standard error. With \`--json\` they also print \`{"ok":false,"error":"...","message":"..."}\` on standard output, where \`error\` is a fixed name.
 The [exit status](exit-statuses.md) is 64 for wrong arguments and 10 for unusable files.
 Commands print colours and progress only on a terminal. \`NO_COLOR\` turns colours off.
@@ -34,20 +36,9 @@ function rowOf([name, option]: readonly [string, Option]): string {
 /** The text of `docs/reference/command-line.md`. */
 export function describeCommands(): string {
   const sections = COMMAND_LIST.map(([name, spec]) => {
-    const lines = [`## ayder ${name}`, "", spec.summary];
-    if (spec.details !== undefined) lines.push(spec.details);
-    const rows = spec.arguments.map((word) => `- \`${argumentText(word)}\`: ${explain(word)}`);
-    const common: string[] = [];
-    for (const entry of Object.entries(allOptionsOf(name))) {
-      if (entry[0] === "help") continue;
-      const row = rowOf(entry);
-      if (COMMON.includes(row)) common.push(`\`--${entry[0]}\``);
-      else rows.push(entry[1].isRequired ? `${row} Required.` : row);
-    }
-    if (common.length > 0) rows.push(`- [Common options](#common-options): ${common.join(", ")}.`);
-    lines.push("", ...rows, "", "```sh", ...spec.examples, "```");
-    return lines.join("\n");
+    const examples = ["```sh", ...spec.examples, "```"].join("\n");
+    return [`## ayder ${name}`, spec.summary, examples].join("\n\n");
   });
   const common = ["## Common options", "", ...COMMON].join("\n");
-  return `${HEAD}\n${[common, ...sections].join("\n\n")}\n`;
+  return `${HEAD}\n${[...sections, common].join("\n\n")}\n`;
 }

@@ -80,7 +80,8 @@ test("all JavaScript and TypeScript of the manual passes the strict type checker
   // generated-client.test.ts checks that block against the generated types.
   await Bun.write(join(app, "ayder.d.ts"), "export interface paths {}");
   await Bun.write(join(app, "foreign.d.ts"), FOREIGN);
-  const files: string[] = [];
+  cpSync(join(ROOT, "docs/examples/clients/client.mjs"), join(app, "client.mjs"));
+  const files = ["client.mjs"];
   for (const page of new Bun.Glob("**/*.md").scanSync(join(ROOT, "docs"))) {
     const programs = programsOf(await Bun.file(join(ROOT, "docs", page)).text());
     for (const [i, { body, isTyped }] of programs.entries()) {

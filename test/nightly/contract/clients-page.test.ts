@@ -9,7 +9,7 @@ import { freePorts } from "../../support/process/network.ts";
 import { startNode } from "../../support/process/node.ts";
 import { startRedirector } from "../../support/process/redirector.ts";
 
-const PAGE = join(import.meta.dir, "../../../docs/concepts/other-languages.md");
+const EXAMPLES = join(import.meta.dir, "../../../docs/examples/clients");
 const RECORDS = 200;
 
 interface Language {
@@ -82,9 +82,7 @@ consume sh g handle`,
 for (const { name, file, command, isInstalled, main } of LANGUAGES) {
   /** Runs the sample against `url`, after `change` has edited it. */
   const start = async (url: string, change = (program: string): string => program) => {
-    const page = await Bun.file(PAGE).text();
-    const [, sample = ""] =
-      new RegExp(`^\`\`\`${name}\\n([\\s\\S]*?)^\`\`\`$`, "m").exec(page) ?? [];
+    const sample = await Bun.file(join(EXAMPLES, file)).text();
     const program = sample
       .replace("http://localhost:1109", url)
       .replace('"net/url"\n', '"net/url"\n\t"os"\n');

@@ -8,9 +8,9 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 import { hasJava, jarsOf } from "../../support/java.ts";
 import { startNode, waitUntil } from "../../support/process/node.ts";
 import { startRedirector } from "../../support/process/redirector.ts";
-import { blocksOf } from "../../support/process/samples.ts";
 
-const PAGE = join(import.meta.dir, "../../../docs/concepts/other-languages.md");
+const EXAMPLES = join(import.meta.dir, "../../../docs/examples/clients");
+const exampleOf = (file: string): Promise<string> => Bun.file(join(EXAMPLES, file)).text();
 const JOBS = 20;
 
 interface Language {
@@ -67,8 +67,12 @@ for (const { name, file, command, isInstalled, complete } of LANGUAGES) {
     const jobs = ["bad", ...Array.from({ length: JOBS }, (_, i) => `job ${i}`)];
     for (const job of jobs) await call("POST", "topics/jobs/produce", job);
 
-    const blocks = blocksOf(await Bun.file(PAGE).text()).filter(({ kind }) => kind === name);
-    const sample = blocks.map(({ body }) => body).join("");
+    const example = await exampleOf(file);
+    // Go's worker builds on the client, which has all its imports.
+    const sample =
+      name === "go"
+        ? (await exampleOf("client.go")) + example.slice(example.indexOf("func main"))
+        : example;
     await using follower = startRedirector(node.url);
     const program = complete(sample.replace("localhost:1109", follower.url.host));
     await Bun.write(join(directory, file), program);

@@ -43,11 +43,6 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ],
   ["docs/concepts/import.md", "ayder export", "the tests of the export run such commands"],
   ["docs/concepts/comparison.md", "", "the benchmarks take minutes"],
-  [
-    "docs/concepts/other-languages.md",
-    "",
-    "clients-page.test.ts and queue-workers.test.ts in test/nightly/contract run the programs",
-  ],
   ["docs/concepts/webhooks.md", "[hooks.payments]", "test/nightly/client/package.test.ts uses it"],
   [
     "docs/concepts/webhooks.md",

@@ -1,7 +1,7 @@
-// Runs a program of the page "Send logs and events" with the configuration that it prints. Only the address, the token and the
-// paths of files are replaced.
+// Runs a program of the page "Send logs and events" with the configuration that it prints or links to. Only the address, the
+// token and the paths of files are replaced.
 
-import { appendFileSync, openSync, writeFileSync } from "node:fs";
+import { appendFileSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 /** The text of the manual's page. */
@@ -39,9 +39,16 @@ export interface Sender {
   readonly namesOf: (values: readonly Buffer[]) => unknown[];
 }
 
-/** The page's block with this label, for a place. */
+/** The text of the example file that the page links to under this name, whatever its ending. */
+function linked(label: string): string | undefined {
+  const path = new RegExp(`\\.\\./(examples/senders/${label}\\.\\w+)`).exec(PAGE)?.[1];
+  return path && readFileSync(join(import.meta.dir, "../../../docs", path), "utf8");
+}
+
+/** The page's block or example file with this label, for a place. */
 export function printed(label: string, { folder, url, kafka }: Place): string {
-  const block = new RegExp(`^\`\`\`\\w+ ${label}\n([^]*?)^\`\`\`$`, "m").exec(PAGE)?.[1];
+  const block =
+    new RegExp(`^\`\`\`\\w+ ${label}\n([^]*?)^\`\`\`$`, "m").exec(PAGE)?.[1] ?? linked(label);
   if (block === undefined) throw new Error(`The page has no block ${label}`);
   const { host, hostname, port } = new URL(url);
   return block

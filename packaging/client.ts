@@ -27,7 +27,7 @@ The client library of Ayder, for Node 20, Bun and browsers. It has no dependenci
     const ayder = new Ayder({ nodes: ["http://localhost:1109"], token: "dev" });
     await ayder.produce("orders", { item: "pen" });
 
-Every node serves the manual at \`/docs/concepts/javascript\`.
+Every node serves the manual at \`/docs/integrations/javascript\`.
 `;
 
 /** The declarations of both forms. The reference supplies `Error.cause` to projects whose `lib` is older than ES2022. */

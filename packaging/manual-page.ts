@@ -33,8 +33,8 @@ Settings of the service
 .I /var/lib/ayder
 Data of the service
 .SH SEE ALSO
-.B ayder docs start
-prints the first page of the documentation. A running node shows all pages at http://localhost:1109/docs.
+.B ayder docs tutorial
+prints the tutorial. A running node shows all pages at http://localhost:1109/docs.
 `;
 }
 

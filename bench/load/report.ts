@@ -53,7 +53,7 @@ export async function circumstances(directory: string): Promise<Circumstances> {
     "bench/results",
     "bench/README.md",
     "README.md",
-    "docs/concepts/comparison.md",
+    "docs/start/comparison.md",
     "docs/operating/sizing.md",
   ];
   const paths = [":/", ...written.map((path) => `:(top,exclude)${path}`)];

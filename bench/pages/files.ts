@@ -13,7 +13,7 @@ import { counted, NOT_MEASURED, type Part, type Results, savedResults } from "./
 
 const PAGES = [
   "README.md",
-  "docs/concepts/comparison.md",
+  "docs/start/comparison.md",
   "docs/operating/sizing.md",
   "bench/README.md",
 ];

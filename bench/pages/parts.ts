@@ -182,7 +182,7 @@ const pythonWorkers = partOf<Tasks<"celery">>(
 );
 
 const celery = partOf<Rows>("celery", ({ settings, header, rows }) => [
-  `One [Celery application](../docs/concepts/celery.md) runs on one node and on Redis with \`appendfsync always\`, in turns. One process sends ${counted(settings["tasks"], "empty task")}. Then a prefork worker with two children and late acks runs them, and stores their results (medians of ${counted(settings["rounds"], "round")}).`,
+  `One [Celery application](../docs/integrations/celery.md) runs on one node and on Redis with \`appendfsync always\`, in turns. One process sends ${counted(settings["tasks"], "empty task")}. Then a prefork worker with two children and late acks runs them, and stores their results (medians of ${counted(settings["rounds"], "round")}).`,
   table({ header, rows }),
 ]);
 

@@ -10,7 +10,7 @@ export const describeRequests = (): string =>
   [
     "# Kafka requests",
     "",
-    "The requests and versions that a node offers in `ApiVersions`. It closes a connection that sends any other. [Kafka clients](../concepts/kafka.md) describes how they behave.",
+    "The requests and versions that a node offers in `ApiVersions`. It closes a connection that sends any other. [Kafka clients](../integrations/kafka.md) describes how they behave.",
     "",
     "| key | request | versions |",
     "| --- | --- | --- |",

@@ -539,7 +539,7 @@ def test_ignored_settings_warn_once(shop, caplog):
 def test_the_reference_names_every_setting():
     from celery.app.defaults import DEFAULTS
 
-    page = (HERE / "../../../docs/reference/celery-rules.md").read_text()
+    page = (HERE / "../../../docs/integrations/celery.md").read_text()
     named = re.findall(r"`([\w*]+)`", page[page.index("## Settings") :])
     settings = {it for it in DEFAULTS if it.startswith(("broker_", "result_", "redis_"))}
     redis = Path(find_spec("kombu.transport.redis").origin).read_text()

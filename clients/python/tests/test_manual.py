@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).parents[1]
-PAGE = PACKAGE.parents[1] / "docs/concepts/python.md"
+PAGE = PACKAGE.parents[1] / "docs/integrations/python.md"
 
 
 def run(*command, **options):

@@ -15,7 +15,7 @@ const JWKS_RANGE =
 export const OIDC_FIELDS = {
   RF_OIDC_ISSUER: field<string | undefined>(
     TEXT,
-    "Turns on [OpenID Connect](../operating/logins.md#openid-connect). The claim `iss` of a token must be exactly this.",
+    "Turns on [OpenID Connect](../operating/security.md#openid-connect). The claim `iss` of a token must be exactly this.",
     IS_TEXT,
   ),
   RF_OIDC_AUDIENCE: field<string | undefined>(

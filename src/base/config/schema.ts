@@ -70,7 +70,7 @@ export const ConfigSchema = v.object({
   ),
   RF_LISTENERS: field(
     v.string(),
-    'Up to 16 [named listeners](../concepts/kafka.md#several-listeners) for Kafka clients, beside RF_KAFKA_ADDR or without it. In the file, each is a table `[listeners.NAME]` after all other settings. The variable takes the same as JSON: `{"outside":{"addr":"9094","advertise":"kafka1.example.com:9094","tls":true}}`. All nodes of a cluster need the same names. A change needs a restart.',
+    'Up to 16 [named listeners](../integrations/kafka.md#several-listeners) for Kafka clients, beside RF_KAFKA_ADDR or without it. In the file, each is a table `[listeners.NAME]` after all other settings. The variable takes the same as JSON: `{"outside":{"addr":"9094","advertise":"kafka1.example.com:9094","tls":true}}`. All nodes of a cluster need the same names. A change needs a restart.',
     { range: "a table or JSON object of listeners by name" },
   ) as Field<string | undefined>,
   RF_KAFKA_PARTITIONS: wholeNumber(
@@ -82,7 +82,7 @@ export const ConfigSchema = v.object({
   RF_KAFKA_COMPRESSION: oneOf(
     "uncompressed",
     ["uncompressed", "producer"],
-    "How Kafka consumers get the records of topics that set no `compression.type`. With `producer`, records that arrive in a compressed batch are [served in its codec](../concepts/kafka.md#compression), as Kafka does. Every consumer must then have that codec: kafkajs by itself reads only gzip. In a cluster, the leader's value applies.",
+    "How Kafka consumers get the records of topics that set no `compression.type`. With `producer`, records that arrive in a compressed batch are [served in its codec](../integrations/kafka.md#compression), as Kafka does. Every consumer must then have that codec: kafkajs by itself reads only gzip. In a cluster, the leader's value applies.",
   ),
   RF_GROUP_INITIAL_DELAY_MS: duration(
     3000,
@@ -118,7 +118,7 @@ export const ConfigSchema = v.object({
   ...OIDC_FIELDS,
   RF_HOOKS: field(
     v.string(),
-    'The [webhooks](../concepts/webhooks.md#receiving-webhooks) that the node receives at `POST /hooks/NAME`. In the file, each is a table `[hooks.NAME]` after all other settings. The variable takes the same as JSON: `{"payments":{"topic":"payments","scheme":"stripe","secret_file":"/run/secrets/stripe"}}`. The node reloads hooks when the configuration file or a `secret_file` changes. All nodes of a cluster need the same hooks.',
+    'The [webhooks](../guides/webhooks.md#receiving-webhooks) that the node receives at `POST /hooks/NAME`. In the file, each is a table `[hooks.NAME]` after all other settings. The variable takes the same as JSON: `{"payments":{"topic":"payments","scheme":"stripe","secret_file":"/run/secrets/stripe"}}`. The node reloads hooks when the configuration file or a `secret_file` changes. All nodes of a cluster need the same hooks.',
     { range: "a table or JSON object of hooks by name", isSecret: true },
   ) as Field<string | undefined>,
   RF_HOOK_EVENTS_MAX: wholeNumber(
@@ -132,7 +132,7 @@ export const ConfigSchema = v.object({
     "`1` allows a node to listen on a network address, and to serve the clients of a proxy, although the publicly known token `dev` is valid. This is meant for containers: publish the port on 127.0.0.1 only.",
   ),
   RF_GENERATE_TOKEN: onOffAlways(
-    "`1`: a single node on a network address, without tokens, users or RF_HTTP_INSECURE, [generates a token](deployment.md#the-generated-token) instead of refusing to start. The container images set this. `always`: so does a node on loopback, as after a new install of the Debian package.",
+    "`1`: a single node on a network address, without tokens, users or RF_HTTP_INSECURE, [generates a token](../operating/deploy.md#the-generated-token) instead of refusing to start. The container images set this. `always`: so does a node on loopback, as after a new install of the Debian package.",
   ),
   RF_CORS_ORIGINS: originList(
     "The origins of web pages that may use this node, separated by commas: `https://shop.example`. `*`: every page; this needs tokens of your own.",

@@ -7,7 +7,7 @@ export interface Problem {
   /** `critical`: data is at risk, or work has stopped. */
   readonly severity: "critical" | "warning";
   readonly message: string;
-  /** The page of the documentation, with its anchor: `operating/space#disk-full`. */
+  /** The page of the documentation, with its anchor: `operating/sizing#disk-full`. */
   readonly docs: string;
   readonly node?: string;
   /** Only tokens for this topic see the problem. */

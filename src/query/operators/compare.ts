@@ -1,4 +1,4 @@
-// Defines how values compare, for filters, joins, groups and aggregates. docs/reference/queries.md has a table of
+// Defines how values compare, for filters, joins, groups and aggregates. docs/guides/queries.md has a table of
 // the cases, and test/quick/unit/streams/compare.test.ts checks them.
 
 import { Decimal, exactNumber, NUMBER_CHARS_MAX, type Numeric } from "../../base/lib/decimal.ts";

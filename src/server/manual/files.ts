@@ -6,11 +6,12 @@ const FILES = readAssets(
   "base/lib/page/page.css",
   "base/lib/page/icon.svg",
   "server/manual/page",
-  "../docs/concepts",
   "../docs/examples",
   "../docs/examples/clients",
   "../docs/examples/senders",
+  "../docs/guides",
   "../docs/operating",
+  "../docs/start",
 );
 
 /** Returns an embedded file of the documentation by its name; undefined when it does not exist. */

@@ -2,35 +2,29 @@
 
 import { anchor } from "./anchor.ts";
 import { manualFile } from "./files.ts";
-import { MANUAL, type Page } from "./pages.ts";
+import { MANUAL, PAGES_BY_PATH, type Page } from "./pages.ts";
 import { search } from "./search.ts";
 
 /** Alternative paths of documentation pages. The published example of an error reply links to such a path. */
 const ALIASES: Readonly<Record<string, string>> = { "api/produce": "reference/http" };
 const SECTIONS: Readonly<Record<string, string>> = {
-  start: "Start",
-  concepts: "Concepts",
-  operating: "Operating",
+  start: "Getting started",
+  guides: "Guides",
+  integrations: "Integrations",
+  operating: "Operation",
   reference: "Reference",
 };
 
-/** Pages whose address does not name their section. */
-const SECTION_OF: Readonly<Record<string, string>> = {
-  "concepts/model": "start",
-  "concepts/start": "start",
-  "concepts/how-to": "start",
-  "concepts/queries": "reference",
-};
 /** What a reader has come for, and the first page for that. The menu lists all pages. */
 const AIMS: readonly (readonly [aim: string, path: string])[] = [
-  ["Understand topics, queues, keys and transactions", "concepts/model"],
-  ["Try it in fifteen minutes", "concepts/start"],
-  ["Find the command for a task", "concepts/how-to"],
-  ["Connect a Kafka client", "concepts/kafka"],
-  ["Run background jobs", "concepts/tasks"],
-  ["Know what an acknowledgement promises", "concepts/durability"],
+  ["Understand topics, queues, keys and transactions", "start/model"],
+  ["Try it in fifteen minutes", "start/tutorial"],
+  ["Find the command for a task", "start/how-to"],
+  ["Connect a Kafka client", "integrations/kafka"],
+  ["Run background jobs", "guides/tasks"],
+  ["Know what an acknowledgement promises", "guides/durability"],
   ["Run three nodes with TLS", "operating/cluster"],
-  ["Prepare for production", "operating/production"],
+  ["Prepare for production", "operating/deploy#production-checklist"],
   ["Troubleshoot a node that does not start", "operating/recovery"],
   ["Look up a limit", "reference/limits"],
   ["Look up an error", "reference/errors"],
@@ -47,8 +41,7 @@ const RENDERED = new Map<Page, string>();
 
 /** Renders a documentation page as HTML; undefined when the page does not exist. */
 export function page(path: string): string | undefined {
-  const wanted = Object.hasOwn(ALIASES, path) ? ALIASES[path] : path;
-  const found = MANUAL.find((known) => known.path === wanted);
+  const found = PAGES_BY_PATH.get(Object.hasOwn(ALIASES, path) ? (ALIASES[path] ?? path) : path);
   if (found === undefined) return undefined;
   const html = RENDERED.get(found) ?? render(found);
   RENDERED.set(found, html);
@@ -76,7 +69,7 @@ export function searchPage(query: string): string {
 
 const quote = Bun.escapeHTML;
 const pagesOf = (section: string): readonly Page[] =>
-  MANUAL.filter(({ path }) => (SECTION_OF[path] ?? path.split("/")[0]) === section);
+  MANUAL.filter(({ path }) => path.startsWith(`${section}/`));
 const linkTo = ({ path, title }: Page, attributes = ""): string =>
   `<a href="/docs/${path}"${attributes}>${quote(title)}</a>`;
 
@@ -101,18 +94,7 @@ function render(at: Page): string {
     });
   const next = MANUAL[MANUAL.indexOf(at) + 1];
   const end = next === undefined ? "" : `<p>Next page: ${linkTo(next)}</p>`;
-  return layout(at.title, content + referenceLinks(at) + end, { at, parts });
-}
-
-/** Links to the sections of a guide's reference page. */
-function referenceLinks({ reference }: Page): string {
-  const specified = MANUAL.find(({ path }) => path === reference);
-  if (specified === undefined) return "";
-  const headings = Bun.markdown.html(specified.markdown).matchAll(/<h2>(.*?)<\/h2>/g);
-  const links = [...headings].map(
-    ([, text = ""]) => `<a href="/docs/${specified.path}#${anchor(text)}">${text}</a>`,
-  );
-  return `<p class="reference">${quote(specified.title)}: ${links.join(" ")}</p>`;
+  return layout(at.title, content + end, { at, parts });
 }
 
 /** Converts a link between Markdown documents into the URL at which the node serves its target; undefined: the target is not embedded. */

@@ -424,7 +424,7 @@ export const COMMANDS = {
       },
     ],
     options: { json: JSON_OPTION },
-    examples: ["ayder docs start", "ayder docs recovery", "ayder docs disk full"],
+    examples: ["ayder docs tutorial", "ayder docs recovery", "ayder docs disk full"],
   },
   completion: {
     summary: "Print a completion script for a shell.",

@@ -1,8 +1,8 @@
-// The settings and commands of `docs/concepts/engines.md`.
+// The settings and commands of `docs/integrations/engines.md`.
 
 import { join } from "node:path";
 
-const PAGE = await Bun.file(join(import.meta.dir, "../../../docs/concepts/engines.md")).text();
+const PAGE = await Bun.file(join(import.meta.dir, "../../../docs/integrations/engines.md")).text();
 
 /** The text of the code block with this language and name. @throws Error if the page has none. */
 export function blockOf(label: string): string {

@@ -1,4 +1,4 @@
-// The questions of docs/concepts/sql.md, asked over 20,000 records: the answers must equal those of plain DuckDB over the same
+// The questions of docs/guides/sql.md, asked over 20,000 records: the answers must equal those of plain DuckDB over the same
 // records.
 
 import { expect, test } from "bun:test";
@@ -50,9 +50,9 @@ function eventOf(i: number): object {
   };
 }
 
-/** The example questions of docs/concepts/sql.md, with their SQL statements. */
+/** The example questions of docs/guides/sql.md, with their SQL statements. */
 async function questions(): Promise<readonly (readonly [string, string])[]> {
-  const page = await Bun.file("docs/concepts/sql.md").text();
+  const page = await Bun.file("docs/guides/sql.md").text();
   const plain = [...page.matchAll(/^(\w[^\n]*\?)[^\n?]*\n\n```sh\nsql "([^"]*)"\n```$/gm)];
   const withBody = [
     ...page.matchAll(/^(\w[^\n]*\?)[^\n?]*\n\n```sh\ncurl[^\n]*\n\{"sql":"([^"]*)"/gm),

@@ -71,9 +71,7 @@ test(
         expect(rest.first_consumed_offset).toBeLessThanOrEqual((doubt ?? last ?? -1) + 1);
       }
     }
-    const guide = await Bun.file(
-      join(import.meta.dir, "../../../docs/reference/crash-test.md"),
-    ).text();
+    const guide = await Bun.file(join(import.meta.dir, "../../../docs/operating/prove.md")).text();
     const fields = [report, report.rounds[0], report.rounds[0]?.partitions[0], report.faults];
     for (const name of fields.flatMap((one) => Object.keys(one ?? {})))
       if (name !== "partition") expect(guide).toContain(`\`${name}\``);

@@ -101,6 +101,6 @@ test("all JavaScript and TypeScript of the manual passes the strict type checker
       .nothrow()
       .quiet();
 
-  expect(files).toContain("concepts-webhooks.md-0-ts.mts");
+  expect(files).toContain("guides-webhooks.md-0-ts.mts");
   expect([`${checked.stdout}`, checked.exitCode]).toEqual(["", 0]);
 }, 120_000);

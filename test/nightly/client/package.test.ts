@@ -61,9 +61,9 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
   });
 
   test.each([
-    ["docs/concepts/tasks.md", /^sent\nb1 is complete\n$/],
+    ["docs/guides/tasks.md", /^sent\nb1 is complete\n$/],
     ["README.md", /^{ item: 'pen' }\n$/],
-    ["docs/concepts/javascript.md", /^u17 { item: 'pen' }\n.*'dark' }\n.*orders: 2/s],
+    ["docs/integrations/javascript.md", /^u17 { item: 'pen' }\n.*'dark' }\n.*orders: 2/s],
   ])("the program of %s runs on Node", async (page, output) => {
     await using node = await startNode({ dataDir: testDirectory() });
     const program = (await blocksOf(page)).join("").replaceAll("http://localhost:1109", node.url);
@@ -73,7 +73,7 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
   });
 
   test("the program of the webhooks page invoices each payment once, and sends the invoice to its customer", async () => {
-    const page = await Bun.file(join(ROOT, "docs/concepts/webhooks.md")).text();
+    const page = await Bun.file(join(ROOT, "docs/guides/webhooks.md")).text();
     const blocks = codeBlocksOf(page);
     const block = (kind: string): string => blocks.findLast((it) => it.kind === kind)?.body ?? "";
     const [stripeSecret, secret] = [
@@ -256,9 +256,9 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
 
   test.each([
     ["README.md", "page.ts"],
-    ["docs/concepts/tasks.md", "page.ts"],
-    ["docs/concepts/javascript.md", "page.ts"],
-    ["docs/concepts/javascript.md", "page.js"],
+    ["docs/guides/tasks.md", "page.ts"],
+    ["docs/integrations/javascript.md", "page.ts"],
+    ["docs/integrations/javascript.md", "page.js"],
   ])("the program of %s passes tsc as %s", async (page, file) => {
     await Bun.write(join(app, file), (await blocksOf(page)).join(""));
     const flags = "--noEmit --strict --allowJs --checkJs --module nodenext --target es2022".split(

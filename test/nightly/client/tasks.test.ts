@@ -36,7 +36,7 @@ const hasPython = isAvailable(
 );
 
 async function blockOf(kind: string, url: string): Promise<string> {
-  const blocks = blocksOf(await Bun.file(join(ROOT, "docs/concepts/tasks.md")).text());
+  const blocks = blocksOf(await Bun.file(join(ROOT, "docs/guides/tasks.md")).text());
   const body = blocks.find((block) => block.kind === kind)?.body ?? "";
   return body.replace(/(http:\/\/)?localhost:1109/, url);
 }

@@ -36,7 +36,7 @@ for (const [version, cwd] of [
     `the manual's route and a static page stay current in Next.js ${version}`,
     async () => {
       await using node = await startNode({ dataDir: testDirectory() });
-      const manual = await Bun.file(join(ROOT, "docs/concepts/javascript.md")).text();
+      const manual = await Bun.file(join(ROOT, "docs/integrations/javascript.md")).text();
       const route = `${/\/\/ app\/welcome[^`]*/.exec(manual)}`;
       rmSync(join(cwd, ".next"), { recursive: true, force: true });
       await ON_NODE.sources(cwd);

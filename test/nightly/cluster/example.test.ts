@@ -64,7 +64,7 @@ const linesOf = (text: string): Record<string, unknown>[] =>
 const steady = (text: string): string => text.replace(/"(timestamp_ms|batch_id)":[1-9]\d*/g, "$1");
 
 test.if(hasTools("bash", "curl", "npm"))("the tutorial prints what it shows", async () => {
-  const [start, alias, ...samples] = samplesIn("docs/start.md");
+  const [start, alias, ...samples] = samplesIn("docs/start/tutorial.md");
   const firstTerminal = `export RF_HTTP_ADDR=127.0.0.1:1109 AYDER_URL=http://localhost:1109
 { HOME='${process.env["HOME"]}' ${start?.script} } >&2 &
 until curl -sf localhost:1109/ready; do kill -0 $!; sleep 0.1; done`;

@@ -10,7 +10,7 @@ import { CLUSTER_MS_MAX, startCluster } from "../../support/process/cluster.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { program, waitUntil } from "../../support/process/node.ts";
 
-const PAGE = readFileSync(`${import.meta.dir}/../../../docs/operating/proxy.md`, "utf8");
+const PAGE = readFileSync(`${import.meta.dir}/../../../docs/operating/deploy.md`, "utf8");
 const NAMES = ["https://x/a", "a/../b", "a/./b/", "/a", "a%2Fb/c", "a\\b", "ä ?#+;/x", "../x"];
 /** What surrounds each configuration, and the command that runs it. */
 const PROXIES = {

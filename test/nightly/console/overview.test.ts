@@ -102,7 +102,7 @@ describe.if(hasTools("chromium"))("the overview, in Chromium", () => {
       const linkOf = (name: string) => row.getByRole("link", { name }).getAttribute("href");
       expect(await linkOf("Show dead jobs")).toBe("#/queues/emails/send?state=dead");
       expect(await linkOf("What to do")).toBe(
-        new URL("/docs/concepts/queues#dead-jobs-and-the-dead-letter-queue-dlq", page.url()).href,
+        new URL("/docs/guides/queues#dead-jobs-and-the-dead-letter-queue-dlq", page.url()).href,
       );
       await row.getByRole("link", { name: "Show dead jobs" }).click();
       await page.getByRole("button", { name: "Retry", exact: true }).first().click();

@@ -36,15 +36,6 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
   const open = (path: string, options: VisitOptions, look: (page: Page) => Promise<void>) =>
     visit(browser, node.url + path, options, look);
 
-  test("the address of a section that has moved to the reference leads there", async () => {
-    await open("/docs/operating/deploy#the-npm-package", {}, async (page) => {
-      await page.waitForURL("**/docs/reference/deployment#the-npm-package");
-      await page.goto(`${node.url}/docs/operating/deploy#docker`);
-      await page.getByRole("button", { name: "Copy" }).first().waitFor();
-      expect(page.url()).toEndWith("/docs/operating/deploy#docker");
-    });
-  });
-
   test.each([
     [1280, "light"],
     [390, "dark"],
@@ -61,7 +52,7 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
       }
       expect(wide).toEqual([]);
       for (const name of ["topics", "durability"]) {
-        await page.goto(`${node.url}/docs/concepts/${name}`);
+        await page.goto(`${node.url}/docs/guides/${name}`);
         expect(await page.evaluate("document.querySelector('main img').naturalWidth")).toBe(720);
         await page.screenshot({ path: artefact(`docs-${name}-${width}.png`) });
       }

@@ -21,43 +21,41 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["STYLE.md", "assert(", "it is a line of the source code"],
   ["CONTRIBUTING.md", "npm test", "it runs all tests"],
   ["CONTRIBUTING.md", "npm run build", "it runs the tests of the Python client"],
-  ["docs/concepts/senders.md", "", "test/nightly/outside/senders.test.ts runs them"],
+  ["docs/integrations/senders.md", "", "test/nightly/outside/senders.test.ts runs them"],
   ["RELEASING.md", "", "the commands build and publish a release"],
   ["README.md", "import { Ayder }", "test/middle/client/readme.test.ts runs it"],
-  ["docs/concepts/javascript.md", "", "test/nightly/client/package.test.ts runs the program"],
-  ["docs/concepts/celery.md", "", "clients/python/tests/test_celery.py has these settings"],
-  ["docs/reference/celery-rules.md", "", "clients/python/tests/test_celery.py has these settings"],
-  ["docs/concepts/workers.md", "", "the tests of workers in test/nightly/client run such commands"],
-  ["docs/concepts/python.md", "", "clients/python/tests/test_manual.py runs the program"],
-  ["docs/reference/python-api.md", "import sentry_sdk", "it needs Sentry's SDK"],
-  ["docs/concepts/tasks.md", "", "the tests of packages and tasks in test/nightly/client run it"],
-  ["docs/concepts/testing.md", "", "test/nightly/packaging/testing.test.ts runs the tests"],
-  ["docs/concepts/engines.md", "", "the tests in test/kafka/java run the blocks"],
-  ["docs/concepts/moving.md", "", "test/nightly/kafka/java/moving.test.ts runs it"],
-  ["docs/concepts/kafka.md", "", "test/nightly/kafka/clients.test.ts runs the commands"],
-  ["docs/operating/bucket.md", "", "the tests in the folders bucket run such commands with MinIO"],
+  ["docs/integrations/javascript.md", "", "test/nightly/client/package.test.ts runs the program"],
+  ["docs/integrations/celery.md", "", "clients/python/tests/test_celery.py has these settings"],
+  ["docs/guides/workers.md", "", "the tests of workers in test/nightly/client run such commands"],
+  ["docs/integrations/python.md", "", "clients/python/tests/test_manual.py runs the program"],
+  ["docs/guides/tasks.md", "", "the tests of packages and tasks in test/nightly/client run it"],
+  ["docs/guides/testing.md", "", "test/nightly/packaging/testing.test.ts runs the tests"],
+  ["docs/integrations/engines.md", "", "the tests in test/kafka/java run the blocks"],
+  ["docs/integrations/kafka.md", "clusters=", "test/nightly/kafka/java/moving.test.ts runs it"],
+  ["docs/integrations/kafka.md", "", "test/nightly/kafka/clients.test.ts runs the commands"],
+  [
+    "docs/operating/backup.md",
+    "export AWS_",
+    "the tests in the folders bucket run such commands with MinIO",
+  ],
   [
     "docs/operating/backup.md",
     "ayder restore s3:",
     "the tests in the folders bucket run such commands",
   ],
-  ["docs/concepts/import.md", "ayder export", "the tests of the export run such commands"],
-  ["docs/concepts/comparison.md", "", "the benchmarks take minutes"],
-  ["docs/concepts/webhooks.md", "[hooks.payments]", "test/nightly/client/package.test.ts uses it"],
+  ["docs/guides/import.md", "ayder export", "the tests of the export run such commands"],
+  ["docs/start/comparison.md", "", "the benchmarks take minutes"],
+  ["docs/guides/webhooks.md", "[hooks.payments]", "test/nightly/client/package.test.ts uses it"],
   [
-    "docs/concepts/webhooks.md",
+    "docs/guides/webhooks.md",
     "import { Ayder",
     "test/nightly/client/package.test.ts runs the example",
   ],
-  [
-    "docs/concepts/webhooks.md",
-    "ayder schedules run",
-    "test/nightly/client/package.test.ts runs it",
-  ],
-  ["docs/concepts/outbox.md", "from contextlib", "outbox-packages.test.ts runs it"],
-  ["docs/concepts/outbox.md", "CREATE TABLE", "outbox-packages.test.ts runs it"],
-  ["docs/concepts/outbox.md", "import { Ayder }", "test/nightly/queues/outbox.test.ts runs it"],
-  ["docs/concepts/outbox.md", "with psycopg", "test/nightly/queues/outbox.test.ts runs it"],
+  ["docs/guides/webhooks.md", "ayder schedules run", "test/nightly/client/package.test.ts runs it"],
+  ["docs/integrations/outbox.md", "from contextlib", "outbox-packages.test.ts runs it"],
+  ["docs/integrations/outbox.md", "CREATE TABLE", "outbox-packages.test.ts runs it"],
+  ["docs/integrations/outbox.md", "import { Ayder }", "test/nightly/queues/outbox.test.ts runs it"],
+  ["docs/integrations/outbox.md", "with psycopg", "test/nightly/queues/outbox.test.ts runs it"],
   [
     "docs/reference/http.md",
     "import createClient",
@@ -73,10 +71,10 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ],
   ["docs/reference/command-line.md", "ayder reload", "reload.test.ts has such files"],
   ["docs/reference/metrics.md", "scrape_configs", WITH_SETUP],
-  ["docs/start.md", "", "test/nightly/cluster/example.test.ts runs it"],
+  ["docs/start/tutorial.md", "", "test/nightly/cluster/example.test.ts runs it"],
   ["docs/operating/cluster.md", "", "test/nightly/cluster/example.test.ts runs the steps"],
   [
-    "docs/reference/deployment.md",
+    "docs/operating/deploy.md",
     "curl -fsSL BASE",
     "test/middle/unit/build/install.test.ts runs the script",
   ],
@@ -99,7 +97,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "test/nightly/fault/bad-entry.test.ts runs the commands",
   ],
   [
-    "docs/operating/logins.md",
+    "docs/operating/security.md",
     "oidc_issuer",
     "test/middle/unit/serving/oidc.test.ts loads the file",
   ],
@@ -118,7 +116,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
 /** Matches a line that starts with a shell command. The documentation's plain text blocks must not contain one. */
 const COMMAND =
   /^(?:\w+=\S+ )*(?:\.\/|test\/)?(?:ayder|apt|bash|bun|curl|docker|kill|kubectl|npm|npx|sh|smoke\.sh|systemctl)\b/m;
-const HOW_TO = "docs/how-to.md";
+const HOW_TO = "docs/start/how-to.md";
 /** JSON reply fields whose values change with each run. The test checks only their type. */
 const VOLATILE = new Set([
   "timestamp_ms",
@@ -236,7 +234,7 @@ describe("documents", () => {
   }
 });
 
-/** Number of tasks from docs/how-to.md that a test run tries. */
+/** Number of tasks from docs/start/how-to.md that a test run tries. */
 const TASKS = Number(process.env["TASKS"] ?? 10);
 
 describe(`tasks (SEED=${SEED})`, async () => {

@@ -162,7 +162,9 @@ test("records go from Kafka to HTTP and back unchanged", async () => {
 
 describe.if(hasTools("kcat", "curl"))("kcat", () => {
   test("the first commands of the manual work", async () => {
-    const page = await Bun.file(join(import.meta.dir, "../../../docs/concepts/kafka.md")).text();
+    const page = await Bun.file(
+      join(import.meta.dir, "../../../docs/integrations/kafka.md"),
+    ).text();
     const commands = (/```sh\n(.*?)```/s.exec(page)?.[1] ?? "")
       .replaceAll("localhost:9092", address)
       .replace("localhost:1109", node.url);

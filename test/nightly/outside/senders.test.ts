@@ -1,4 +1,4 @@
-// Real log shippers and loggers, configured as docs/concepts/senders.md prints it, send to one follower of three default nodes
+// Real log shippers and loggers, configured as docs/integrations/senders.md prints it, send to one follower of three default nodes
 // while the leadership is transferred, and then while the leader is killed.
 
 import { expect, test } from "bun:test";

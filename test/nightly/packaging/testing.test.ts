@@ -43,7 +43,7 @@ async function program(text: string): Promise<string> {
 
 /** Writes the block under a heading of the page into a file. */
 async function copyBlock(heading: string, file: string): Promise<string> {
-  const page = await Bun.file(join(ROOT, "docs/concepts/testing.md")).text();
+  const page = await Bun.file(join(ROOT, "docs/guides/testing.md")).text();
   const [, code = ""] = /```\w+\n(.*?)```/s.exec(page.split(`## ${heading}\n`)[1] ?? "") ?? [];
   await Bun.write(join(app, file), code);
   return file;

@@ -20,7 +20,7 @@ const JAVASCRIPT = "pg postgres bun prisma drizzle knex kysely sequelize typeorm
 const PYTHON =
   `psycopg psycopg2 django async-psycopg asyncpg sqlalchemy-session-psycopg2 sqlalchemy-connection-psycopg
   sqlalchemy-session-asyncpg sqlalchemy-connection-psycopg_async`.split(/\s+/);
-const guide = await Bun.file(join(ROOT, "docs/concepts/outbox.md")).text();
+const guide = await Bun.file(join(ROOT, "docs/integrations/outbox.md")).text();
 const env = {
   ...process.env,
   PYTHONPATH: `${join(ROOT, "clients/python/src")}:${site}`,

@@ -270,7 +270,7 @@ with psycopg.connect("${url}") as db:
   });
 
   test("the manual's examples send their jobs", async () => {
-    const page = await Bun.file(join(ROOT, "docs/concepts/outbox.md")).text();
+    const page = await Bun.file(join(ROOT, "docs/integrations/outbox.md")).text();
     const section = page.slice(page.indexOf("## Enqueue in a PostgreSQL"));
     const block = (kind: string) => section.split(`\`\`\`${kind}\n`)[1]?.split("```")[0];
     await db.sql.unsafe("CREATE TABLE orders (id int, state text)");

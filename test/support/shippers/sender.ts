@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 /** The text of the manual's page. */
 export const PAGE = await Bun.file(
-  join(import.meta.dir, "../../../docs/concepts/senders.md"),
+  join(import.meta.dir, "../../../docs/integrations/senders.md"),
 ).text();
 
 /** Where a sender runs, and the one node that it is given. */

@@ -1,4 +1,4 @@
-// Tests the bound on real memory that docs/concepts/keys.md states, for keys of any size that come and go in any order.
+// Tests the bound on real memory that docs/guides/keys.md states, for keys of any size that come and go in any order.
 
 import { expect, test } from "bun:test";
 import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/bytes.ts";

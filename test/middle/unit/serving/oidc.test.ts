@@ -80,8 +80,8 @@ test("a new key under an old id works, and so does a key with members that do no
 }, 30_000);
 
 test("the manual's example is a valid configuration", async () => {
-  const page = await Bun.file("docs/operating/logins.md").text();
-  const readFile = () => /```toml\n(.*?)```/s.exec(page)?.[1];
+  const page = await Bun.file("docs/operating/security.md").text();
+  const readFile = () => /```toml\n(oidc_issuer.*?)```/s.exec(page)?.[1];
   expect(loadConfig({ env: {}, argv: ["--config", "a.toml"], readFile })).toMatchObject({
     value: { config: { oidc: { claim: "azp", isUrl: true }, users: [{ name: "billing" }] } },
   });

@@ -1,4 +1,4 @@
-// Debezium copies the changes of a PostgreSQL table to three nodes, with the settings and the query of `docs/concepts/engines.md`.
+// Debezium copies the changes of a PostgreSQL table to three nodes, with the settings and the query of `docs/integrations/engines.md`.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-// Exactly-once programs of the Java world on three nodes, with the settings of `docs/concepts/engines.md`, while the leader changes.
+// Exactly-once programs of the Java world on three nodes, with the settings of `docs/integrations/engines.md`, while the leader changes.
 // With `BIG=1` each runs through a rolling restart and three kills of the leader.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
@@ -16,7 +16,9 @@ import { createTopic, readAll } from "../../../support/process/node-client.ts";
 
 setDefaultTimeout(1_200_000);
 const WAIT_MS = 300_000;
-const PAGE = await Bun.file(join(import.meta.dir, "../../../../docs/concepts/engines.md")).text();
+const PAGE = await Bun.file(
+  join(import.meta.dir, "../../../../docs/integrations/engines.md"),
+).text();
 
 /** The user of the Streams application, which has the least rights that it can run with. */
 const COUNTER = {

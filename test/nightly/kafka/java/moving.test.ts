@@ -13,7 +13,7 @@ import { startNode, waitUntil } from "../../../support/process/node.ts";
 import { startRealKafka } from "../../../support/real-kafka.ts";
 
 setDefaultTimeout(900_000);
-const PAGE = await Bun.file(join(import.meta.dir, "../../../../docs/concepts/moving.md")).text();
+const PAGE = await Bun.file(join(import.meta.dir, "../../../../docs/integrations/kafka.md")).text();
 const RECORDS = Array.from({ length: 100 }, (_, i) => ({
   key: `k${i}`,
   value: i % 10 === 0 ? null : `v${i}`,

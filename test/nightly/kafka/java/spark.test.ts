@@ -1,4 +1,4 @@
-// Spark reads a topic and its Parquet files, with the options and commands of `docs/concepts/engines.md`.
+// Spark reads a topic and its Parquet files, with the options and commands of `docs/integrations/engines.md`.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";

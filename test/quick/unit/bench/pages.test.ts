@@ -123,7 +123,7 @@ test("a wrong marker or a summary without a figure is an error", () => {
 });
 
 test("the built-in manual has the figures and no markers", () => {
-  const page = MANUAL.find(({ path }) => path === "concepts/comparison")?.markdown;
+  const page = MANUAL.find(({ path }) => path === "start/comparison")?.markdown;
   expect(page).toContain("## Failover\n\n```sh\nbun bench/cluster-failover.ts");
   expect(page).not.toContain("<!--");
 });

@@ -67,7 +67,7 @@ test("every page of the documentation exists, is marked in the navigation, and h
 });
 
 test("pages contain their images, and links to their files", () => {
-  expect(page("concepts/topics")).toContain('<img src="/docs/files/topic.svg" alt="');
+  expect(page("guides/topics")).toContain('<img src="/docs/files/topic.svg" alt="');
   expect(page("operating/kubernetes")).toContain('href="/docs/files/kubernetes.yml"');
 });
 

@@ -19,7 +19,7 @@ test.each([
   ["monitori", "monitoring"],
   ["rotati", "rotate"],
   ["RF_IDEMPOTEN", "configuration#rf_idempotency"],
-  ["performance", "concepts/comparison"],
+  ["performance", "start/comparison"],
   ["OOM", "memory#out-of-memory"],
   ["Where is the DLQ?", "dead-letter"],
   ["RF_KV_BYTES", "configuration#rf_kv_bytes"],

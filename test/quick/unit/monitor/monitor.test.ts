@@ -123,7 +123,7 @@ test("disk_too_small names quarantine/ if that holds space", () => {
 
 test("each kind of problem is documented, and links to a heading that exists", () => {
   const textOf = (path = "") => MANUAL.find((page) => page.path === path)?.markdown ?? "";
-  const [critical, warnings] = textOf("reference/alerts").split("These are warnings:");
+  const [critical, warnings] = textOf("operating/monitoring").split("These are warnings:");
   for (const [code, [severity, docs]] of Object.entries(KINDS)) {
     const [path, name = ""] = docs.split("#");
     const headings = [...textOf(path).matchAll(/^#+ (.*)$/gm)];

@@ -100,7 +100,7 @@ function refusalsOf({
       <p class="quiet">
         {row > 0 ? `${counted(row, "refusal")} in a row` : "A request was accepted since"} ·{" "}
         {reasons.join(" · ")} ·{" "}
-        <a href={`${ROOT}/docs/concepts/webhooks#when-a-hook-refuses`}>What to do</a>
+        <a href={`${ROOT}/docs/guides/webhooks#when-a-hook-refuses`}>What to do</a>
       </p>
     </>
   );
@@ -135,7 +135,7 @@ export function HooksView({ query: { after } }: Address): VNode {
             page.hooks.length === 0 ? (
               <Empty title="No hooks">
                 This node has none for a topic that the token may read.{" "}
-                <a href={`${ROOT}/docs/concepts/webhooks#receiving-webhooks`}>Define a hook</a>
+                <a href={`${ROOT}/docs/guides/webhooks#receiving-webhooks`}>Define a hook</a>
               </Empty>
             ) : (
               <>

@@ -109,7 +109,7 @@ export function Queue({
               <p class="notice warn">
                 {counted(queue.lost, "job was", "jobs were")} deleted from the topic before a worker
                 had finished.{" "}
-                <a href={`${ROOT}/docs/concepts/queues#retention-delete-finished-jobs`}>
+                <a href={`${ROOT}/docs/guides/queues#retention-delete-finished-jobs`}>
                   Retention and queues
                 </a>
               </p>
@@ -138,7 +138,7 @@ function Retained({ queue }: { readonly queue: QueueInfo }): VNode | null {
       This queue keeps about {size(bytes)} on the disk beyond the retention, {size(job.bytes)} of it
       behind job {job.partition}:{job.offset}, which is {job.state}
       {job.until_ms !== undefined && ` until ${moment(job.until_ms)}`}.{" "}
-      <a href={`${ROOT}/docs/concepts/queues#retention-delete-finished-jobs`}>What to do</a>
+      <a href={`${ROOT}/docs/guides/queues#retention-delete-finished-jobs`}>What to do</a>
     </p>
   );
 }

@@ -69,9 +69,8 @@ const Sets = (): VNode => (
         {(sets) =>
           sets.length === 0 ? (
             <Empty title="No tasks yet" call={`ayder task send mail welcome '{"user":17}'`}>
-              A set appears with its first{" "}
-              <a href={`${ROOT}/docs/concepts/tasks`}>task or worker</a>. Celery's tasks are under{" "}
-              <a href={href(["queues"])}>Queues</a>.
+              A set appears with its first <a href={`${ROOT}/docs/guides/tasks`}>task or worker</a>.
+              Celery's tasks are under <a href={href(["queues"])}>Queues</a>.
             </Empty>
           ) : (
             <Table label="Sets" rows={sets} keyOf={({ set }) => set} columns={COLUMNS} />

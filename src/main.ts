@@ -18,7 +18,7 @@ const argv = process.argv.slice(2);
 const [first = "serve"] = argv;
 const mayAsk = argv.some((word) => /^(--help|-h|--version|-v)(=|$)/.test(word));
 if (first === QUERY_PROCESS_COMMAND) {
-  (await import("./adapters/io/batch-scheduling.ts")).scheduleAsBatch();
+  (await import("./adapters/io/batch-scheduling.ts")).scheduleAsBatch("process");
   const { confineTo } = await import("./adapters/io/ffi-landlock.ts");
   await (await import("./query/runner/child/serve.ts")).serveQueries(confineTo);
 } else if (!mayAsk && (first === "serve" || first.startsWith("-"))) {

@@ -6,6 +6,7 @@ import { fullGC } from "bun:jsc";
 import { assertNever } from "../../base/lib/assert.ts";
 import { yieldToOthers } from "../../base/lib/thread-priority.ts";
 import { FileError, type JobResult, runJob } from "../../engine/log/mod.ts";
+import { scheduleAsBatch } from "./batch-scheduling.ts";
 import { asFileError, attempt } from "./file-errors.ts";
 import { NodeFiles, writeFully } from "./files.ts";
 import { watchLoop } from "./loop-watch.ts";
@@ -24,7 +25,10 @@ self.onmessage = ({ data }: MessageEvent<ToWorker>) => {
   switch (data.kind) {
     case "start":
       files = new NodeFiles(data.directory);
-      if (data.yields) yieldToOthers(NICENESS);
+      if (data.yields) {
+        yieldToOthers(NICENESS);
+        scheduleAsBatch("thread");
+      }
       return;
     case "slab":
       slabs.set(data.slab, data.bytes);

@@ -1,4 +1,4 @@
-// Preallocates the log's next segment.
+// Preallocates the log's next segment. Beside writes it takes one step per tick, and more only to stay ahead of them.
 
 import { DiskBytes } from "../disk-bytes.ts";
 import { writeFailed } from "../format/damage.ts";
@@ -24,6 +24,9 @@ interface SpareOptions {
   readonly isFreeing: () => boolean;
 }
 
+/** Beside writes, the zeros of the next segment keep so many times as far as the entries of the active one. */
+const LEAD = 2;
+
 /** The segment that follows the active one. */
 export class Spare {
   /** The segment whose file is complete. */
@@ -32,6 +35,10 @@ export class Spare {
   readonly #options: SpareOptions;
   readonly #sizes: WriteSizes;
   #preparing: SegmentHeader | undefined;
+  /** The next step of the preparation, while it leaves the disk to writes. */
+  #paused: { readonly header: SegmentHeader; readonly position: number } | undefined;
+  /** The bytes written since the last segment was taken. */
+  #writtenBytes = 0;
   /** Whether the manifest on disk lists the prepared segment. Nothing may be written to it before. */
   #isNamed = true;
   /** Whether a write waits for it. Written zeros make small fsyncs quicker, but are not worth waiting for. */
@@ -59,6 +66,8 @@ export class Spare {
   /** Notes the size of a write. Returns whether the log should leave the active segment early, for one that suits small writes. */
   noteWrite(bytes: number): boolean {
     this.#sizes.note(bytes);
+    this.#writtenBytes += bytes;
+    if (this.#paused !== undefined && this.#isBehind(this.#paused.position)) this.#resume();
     return this.#unwritten.active && !this.#sizes.areLarge;
   }
 
@@ -67,15 +76,20 @@ export class Spare {
     const { prepared } = this;
     this.prepared = undefined;
     this.#isAwaited = false;
+    this.#writtenBytes = 0;
     this.#options.space.owed = this.size;
     this.#unwritten.active = this.#unwritten.spare;
     this.prepare();
     return prepared;
   }
 
-  /** @param isNeeded Whether a write waits. Only then does a segment come out of the reserve. */
+  /**
+   * Begins the next segment, or takes a step of a paused one.
+   * @param isNeeded Whether a write waits. Only then does a segment come out of the reserve.
+   */
   prepare(isNeeded = false): void {
     this.#isAwaited ||= isNeeded;
+    this.#resume();
     if (this.sequence !== undefined) return;
     const { clusterId, isFreeing, manifest, space } = this.#options;
     if ((space.isFull && !isNeeded) || !space.has(this.size)) return;
@@ -83,6 +97,17 @@ export class Spare {
     if (!space.has(this.size.times(2)) && isFreeing()) return;
     this.#preparing = newSegmentHeader(manifest.allocate(), this.#options, clusterId);
     this.#fill(this.#preparing, 0);
+  }
+
+  #isBehind(position: number): boolean {
+    return this.#isAwaited || position < LEAD * this.#writtenBytes;
+  }
+
+  #resume(): void {
+    const paused = this.#paused;
+    if (paused === undefined || this.#options.jobs.isEnding) return;
+    this.#paused = undefined;
+    this.#fill(paused.header, paused.position);
   }
 
   /** Writes zeros from `position` on, in steps, so that a manifest or a waiting write is delayed by one step at most. */
@@ -96,6 +121,7 @@ export class Spare {
       part: { position, bytes: tuning.prepareJobBytes },
       isUnwritten: this.#isAwaited || this.#sizes.areLarge,
     };
+    const writtenBytes = this.#writtenBytes;
     jobs.run(job, (error, result) => {
       const next = position + tuning.prepareJobBytes;
       this.#unwritten.spare = result?.isUnwritten === true;
@@ -109,7 +135,8 @@ export class Spare {
         space.free = space.free.minus(part);
         space.owed = space.owed.minus(part);
         // Recovery removes a segment whose preallocation has not ended.
-        if (!jobs.isEnding) this.#fill(header, next);
+        this.#paused = { header, position: next };
+        if (this.#writtenBytes === writtenBytes || this.#isBehind(next)) this.#resume();
       } else {
         this.#preparing = undefined;
         this.prepared = header;

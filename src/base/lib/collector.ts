@@ -1,12 +1,13 @@
 // Decides when a thread collects its garbage. The runtime sizes each heap by itself: it knows neither the other threads, nor a
 // limit that only a setting states. So each thread has a `Collector`, which goes by the memory of the whole process.
-// Bun's timer is off, and the runtime itself only collects young objects as they pile up. A collector has three reasons:
+// Bun's timer is off, and the runtime itself only collects young objects as they pile up. A collector has these reasons:
 //
 // - Work has left so much garbage that it would soon fill the free memory (`relieve`).
 // - The memory gate has no room for a step (`demand`).
-// - The process has grown and is now idle, so it can return memory at no cost (`rest`).
+// - The process has grown and this thread is idle, or it has grown much and stays so (`rest`).
+// - So many requests have ended that their objects would make a long pause (`countRequest`).
 
-import { fullGC } from "bun:jsc";
+import { edenGC, fullGC } from "bun:jsc";
 import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
 import { privateBytesReader, reserveBytesOf } from "./process-memory.ts";
 
@@ -19,10 +20,18 @@ const NEAR_PART = 3 / 4;
 const BYTES_PER_MS = 2 << 20;
 /** After a collection, the thread works so many times as long before it collects on demand. */
 const WORK_PER_PAUSE = 2;
-/** The process is idle if it has used less than this share of a processor for so long. */
+/** A thread is idle if it has used less than this share of a processor for so long. */
 const IDLE_SHARE_MAX = 0.05;
 const IDLE_MS = 5000;
 const IDLE_GROWTH_BYTES = 8 << 20;
+/** A busy thread collects when the process has been larger by half, and by so many bytes, at so many rests in a row. */
+const BUSY_GROWTH_BYTES = 128 << 20;
+const BUSY_RESTS = 6;
+/**
+ * A collection of young objects pauses for each request that has ended since the last one. The runtime lets them pile up to twice
+ * the size of the heap, stored keys and buffers included. A server with an empty heap collects after so many.
+ */
+const YOUNG_REQUESTS = 3000;
 /** Compiling the code again takes seconds of processor time. */
 const DROP_PAUSE_MS = 10_000;
 
@@ -31,10 +40,12 @@ export interface Runtime {
   nowMs(): number;
   /** The private memory of the process. */
   usedBytes(): number;
-  /** The processor time that the process has used. */
+  /** The processor time that this thread has used. */
   busyMs(): number;
   /** @param returnsPages Whether the kernel must get the freed memory at once, which takes longer. */
   collect(returnsPages: boolean): void;
+  /** Collects only young objects, after the work in hand. */
+  collectYoung(): void;
   /** The last resort when a collection frees too little. Compiled code is about half of a warm process. */
   dropCode?: (() => void) | undefined;
 }
@@ -52,6 +63,8 @@ export class Collector {
   #nextDropMs = 0;
   /** It begins at no bytes, so that the first idle moment returns the garbage of the start. */
   #rested = { atMs: 0, busyMs: 0, bytes: 0 };
+  #largeRests = 0;
+  #youngRequests = 0;
 
   constructor(limitBytes: number, runtime: Runtime) {
     this.#limitBytes = limitBytes;
@@ -82,14 +95,24 @@ export class Collector {
     if (this.#runtime.nowMs() >= this.#nextDemandMs) this.#collect(true);
   }
 
-  /** Returns the memory that an idle process no longer needs. Call it every `IDLE_MS`. */
+  countRequest(): void {
+    this.#youngRequests = (this.#youngRequests + 1) % YOUNG_REQUESTS;
+    if (this.#youngRequests === 0) this.#runtime.collectYoung();
+  }
+
+  /** Returns the memory of a burst. Call it every `IDLE_MS`. */
   rest(): void {
     const [runtime, last] = [this.#runtime, this.#rested];
     const atMs = runtime.nowMs();
     const [busyMs, bytes] = [runtime.busyMs(), runtime.usedBytes()];
     const isIdle = busyMs - last.busyMs < IDLE_SHARE_MAX * (atMs - last.atMs);
-    const isDue = isIdle && bytes > last.bytes + IDLE_GROWTH_BYTES;
-    if (isDue) this.#collect(true);
+    const isLarge = bytes > last.bytes + Math.max(BUSY_GROWTH_BYTES, last.bytes / 2);
+    this.#largeRests = isLarge ? this.#largeRests + 1 : 0;
+    const isDue = isIdle ? bytes > last.bytes + IDLE_GROWTH_BYTES : this.#largeRests >= BUSY_RESTS;
+    if (isDue) {
+      this.#largeRests = 0;
+      this.#collect(isIdle);
+    }
     this.#rested = {
       atMs,
       busyMs,
@@ -124,10 +147,11 @@ function collectorFor(limitBytes: unknown): Collector | undefined {
     nowMs: () => performance.now(),
     usedBytes: privateBytesReader(),
     busyMs: () => {
-      const { user, system } = process.cpuUsage();
+      const { user, system } = process.threadCpuUsage();
       return (user + system) / 1000;
     },
     collect: (returnsPages) => void (returnsPages ? Bun.gc(true) : fullGC()),
+    collectYoung: () => void setImmediate(edenGC),
     // Bun marks `Bun.shrink` as deprecated, but has nothing else for this. The other threads run little code.
     dropCode: isMainThread ? () => Bun.shrink() : undefined,
   });

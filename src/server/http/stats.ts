@@ -1,5 +1,6 @@
 // HTTP counters: requests by route and status, and their latency.
 
+import { collector } from "../../base/lib/collector.ts";
 import { doublingBounds, Histogram } from "../../base/lib/histogram.ts";
 import type { LoopTrace } from "../../base/lib/loop-trace.ts";
 
@@ -56,6 +57,7 @@ export class RouteStats extends RouteCounts {
   /** Marks the start of an HTTP request. @returns the start time, as `Bun.nanoseconds()`. */
   begin(): number {
     this.#trace.request(this.#number);
+    collector()?.countRequest();
     return Bun.nanoseconds();
   }
 

@@ -9,7 +9,7 @@ const MIB = 1 << 20;
 
 /** A process whose clock, processor time and MiB of garbage a test sets. */
 function processWith(alive, pauseMs = 0) {
-  const made = { ms: 0, busyMs: 0, garbage: 0, collections: [], drops: [] };
+  const made = { ms: 0, busyMs: 0, garbage: 0, collections: [], drops: [], young: 0 };
   made.collector = new Collector(512 * MIB, {
     nowMs: () => made.ms,
     usedBytes: () => (alive + made.garbage) * MIB,
@@ -19,6 +19,7 @@ function processWith(alive, pauseMs = 0) {
       made.garbage = 0;
       made.ms += pauseMs;
     },
+    collectYoung: () => made.young++,
     dropCode: () => made.drops.push(Math.floor(made.ms / 1000)),
   });
   return made;
@@ -80,6 +81,28 @@ test("a process that has grown collects once when it is idle", () => {
     node.collector.rest();
   }
   expect(node.collections).toEqual([25_000]);
+});
+
+test.each([
+  [300, [40_000]],
+  [100, []],
+])("a thread that stays busy returns a burst of %d MiB at %j", (mib, wanted) => {
+  const node = processWith(100);
+  node.ms = 5000;
+  node.collector.rest();
+  node.collections.length = 0;
+  for (node.ms = 10_000; node.ms < 120_000; node.ms += 5000) {
+    if (node.ms === 15_000) node.garbage = mib;
+    node.busyMs += 2500;
+    node.collector.rest();
+  }
+  expect(node.collections).toEqual(wanted);
+});
+
+test("young objects are collected after a number of requests, however large the heap is", () => {
+  const node = processWith(400);
+  for (let request = 0; request < 10_000; request++) node.collector.countRequest();
+  expect([node.young, node.collections]).toEqual([3, []]);
 });
 
 test("the garbage of the start is returned at the first idle moment", () => {

@@ -196,6 +196,18 @@ def test_a_consumer_counts_each_record_once_and_buries_a_bad_one(ayder, name, un
     assert ayder.keys.get(f"{name}/sum").json() == 1210
 
 
+@pytest.mark.parametrize(("options", "largest"), [({}, 1000), ({"limit": 100}, 100)])
+def test_a_quick_handler_gets_large_pages_by_default(ayder, name, until, options, largest):
+    ayder.topics.create(name, partitions=1)
+    ayder.produce_many(name, range(5000))
+    sizes = []
+
+    with ayder.consume(name, "g", lambda page, _: sizes.append(len(page)), **options):
+        until(lambda: sum(sizes) == 5000)
+
+    assert (sizes[0], max(sizes)) == (100, largest)
+
+
 def test_a_consumer_begins_late_pauses_and_seeks(ayder, name, until):
     ayder.topics.create(name, partitions=1)
     ayder.produce(name, "old")

@@ -33,7 +33,7 @@ export interface BadRecord {
 
 /** How a consumer reads. */
 export interface ConsumeOptions {
-  /** The most messages of one page. Default: 100. */
+  /** The most messages of one page. Default: 100, or 1,000 while the handler is quick and adds nothing to `txn`. */
   readonly limit?: number | undefined;
   /** After so long without a sign of life, other members get its partitions. Use the same in all members. Default: 10,000. */
   readonly sessionMs?: number | undefined;
@@ -74,6 +74,9 @@ const WAIT_MS = 20_000;
 const SEEK_WAIT_MS = 100;
 const SESSION_MS = 10_000;
 const LIMIT = 100;
+/** Requests are most of the cost of a handler that takes less than this for a message, so it gets larger pages. */
+const QUICK_MS = 0.1;
+const QUICK_LIMIT = 1000;
 const ATTEMPTS = 5;
 /** A page that was halved doubles again after so many commits. */
 const REGROW_COMMITS = 64;
@@ -257,7 +260,9 @@ export class Consumer {
     const page = part.messages.map((wire) => new Message(wire));
     const span = page.length > 0 ? this.#tracing?.consuming(topic, group, page) : undefined;
     const txn = new Transaction(this.#tracing?.stamp(span));
+    const startMs = performance.now();
     const failure = await this.#handle(page, txn, lost, span);
+    const isQuick = performance.now() - startMs < QUICK_MS * page.length;
     span?.end(failure);
     const { signal } = this.#abandoning;
     if (signal.aborted) return false;
@@ -274,6 +279,8 @@ export class Consumer {
       return false;
     }
     this.#passed(part);
+    if (this.#options.limit === undefined)
+      this.#limit = isQuick && isBare ? QUICK_LIMIT : Math.min(this.#limit, LIMIT);
     return true;
   }
 

@@ -27,6 +27,10 @@ from ._waiting import Event
 
 WAIT_SECONDS = 20
 SEEK_WAIT_SECONDS = 0.1
+LIMIT = 100
+# Requests are most of the cost of a handler that takes less for a message, so it gets larger pages.
+QUICK_SECONDS = 0.0001
+QUICK_LIMIT = 1000
 # A page that was halved doubles again after so many commits.
 REGROW_COMMITS = 64
 # A refused commit is normal once, as when a topic is created anew, but not so often in a row.
@@ -102,7 +106,8 @@ class Consuming(Service):
         self._topic, self._group = topic, group
         self._member = Member(cluster, topic, group, seconds_of(options.get("session", 10)))
         self._start = wire_position(options.get("start", "earliest"))
-        self._limit = self._limit_max = options.get("limit", 100)
+        self._limit = self._limit_max = options.get("limit", LIMIT)
+        self._chooses_limit = "limit" not in options
         timeout = options.get("timeout")
         self._timeout = None if timeout is None else seconds_of(timeout)
         self._skips_deleted = options.get("skip_deleted", False)
@@ -236,7 +241,9 @@ class Consuming(Service):
     async def _process(self, part: Part, lost: threading.Event) -> bool:
         """Hands a part to the handler and commits it. False: the page must be read again."""
         txn = Transaction(self._tracing, self._cluster.encoder)
+        start = monotonic()
         failure = await self._handle(part, txn, lost) if part.records else None
+        is_quick = monotonic() - start < QUICK_SECONDS * len(part.records)
         if (fatal := fatal_of(failure)) is not None:
             self._fail(fatal)
         if self._is_abandoned or fatal is not None:
@@ -258,6 +265,8 @@ class Consuming(Service):
             self._limit, self._commits = len(part.records) // 2, 0
             return False
         self._passed(part)
+        if self._chooses_limit:
+            self._limit = QUICK_LIMIT if is_quick and not txn._parts() else min(self._limit, LIMIT)
         return True
 
     async def _handle(

@@ -69,6 +69,30 @@ test("a handler is told when its page is lost, and its work is dropped", async (
   expect(await world.copied()).toEqual(world.once);
 });
 
+test.each([
+  ["is quick", {}, () => undefined, 1000],
+  ["has a limit", { limit: 100 }, () => undefined, 100],
+  ["is slow", {}, () => Bun.sleep(20), 100],
+  ["adds to the transaction", {}, (txn) => txn.produce("out", "x"), 100],
+])("pages for a handler that %s", async (_, options, work, largest) => {
+  await using world = await started();
+  const body = "x\n".repeat(2999);
+  await world.ayder.cluster.text({ path: "/broker/topics/in/produce-ndjson", body });
+  const [sizes, offsets, all] = [[], [], Promise.withResolvers()];
+  const handler = (messages, txn) => {
+    sizes.push(messages.length);
+    if (offsets.push(...messages.map(({ offset }) => offset)) >= 3000) all.resolve();
+    return work(txn);
+  };
+
+  const consumer = world.ayder.consume("in", "g", handler, options);
+  await all.promise;
+  await consumer.stop();
+
+  expect([sizes[0], Math.max(...sizes)]).toEqual([100, largest]);
+  expect(offsets).toEqual([...Array(3000).keys()]);
+});
+
 test("a consumer that can never read says so", async () => {
   await using node = await startHttpNode({ RF_BEARER_TOKENS: "dev,reader-0123456789abcdef@read" });
   const ayder = new Ayder({ nodes: [node.url], token: "reader-0123456789abcdef" });

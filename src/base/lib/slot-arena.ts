@@ -84,6 +84,11 @@ export class SlotArena {
     this.at = positionOf(address);
   }
 
+  /** The page of the slot at an address, for a search: `seek` would store three fields at each of its steps. */
+  bytesOf(address: number): Uint8Array {
+    return this.#pageOf(address).bytes;
+  }
+
   /** Whether the slot at an address has the size class that an item of `bytes` would get. */
   fits(address: number, bytes: number): boolean {
     return this.#pageOf(address).size.slotBytes === this.#slotBytesFor(bytes);
@@ -225,7 +230,7 @@ export class SlotArena {
 }
 
 /** A slot's position in its page. With `%`, an address from a `Float64Array` would take a slow floating-point division. */
-const positionOf = (address: number): number => address & (ADDRESS_SPAN - 1);
+export const positionOf = (address: number): number => address & (ADDRESS_SPAN - 1);
 
 const isFull = ({ free, fresh, size }: Page): boolean =>
   free === NO_SLOT && fresh === size.slotsPerPage * size.slotBytes;

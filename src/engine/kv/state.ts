@@ -15,7 +15,7 @@
 import { assert } from "../../base/lib/assert.ts";
 import { DeadlineHeap } from "../../base/lib/deadline-heap.ts";
 import { OrderedAddresses } from "../../base/lib/ordered-addresses.ts";
-import { SlotArena } from "../../base/lib/slot-arena.ts";
+import { positionOf, SlotArena } from "../../base/lib/slot-arena.ts";
 import {
   COMMAND,
   type CommandCursor,
@@ -502,8 +502,9 @@ export class KvState {
     this.#arena.seek(address);
     const { bytes, view, at } = this.#arena;
     const keyStart = at + FIXED_BYTES;
-    const key = bytes.subarray(keyStart, keyStart + view.getUint16(at + 4, true));
-    assert(this.#find(namespace, key) === address, "The key of a slot must be in the list of keys");
+    this.#want(bytes, keyStart, keyStart + view.getUint16(at + 4, true));
+    const found = namespace.keys.find(this.#compareWanted);
+    assert(found === address, "The key of a slot must be in the list of keys");
   }
 
   /**
@@ -556,9 +557,8 @@ export class KvState {
 
   /** Compares the key that is stored at a memory address with `key[keyStart, keyEnd)`, byte by byte. */
   #compare(address: number, key: Uint8Array, keyStart: number, keyEnd: number): number {
-    const arena = this.#arena;
-    arena.seek(address);
-    const { bytes, at } = arena;
+    const bytes = this.#arena.bytesOf(address);
+    const at = positionOf(address);
     const start = at + FIXED_BYTES;
     const length = (bytes[at + 4] as number) | ((bytes[at + 5] as number) << 8);
     const wanted = keyEnd - keyStart;

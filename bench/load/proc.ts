@@ -23,3 +23,9 @@ export const megabytesOf = (pid: number, name: string): number =>
 /** Processor time of a thread of a process in milliseconds; by default of the main thread. */
 export const threadMs = (pid: number, thread: number | string = pid): number =>
   Number(procFile(pid, `task/${thread}/schedstat`).split(" ")[0]) / 1e6;
+
+/** Processor time of a process and of its children, also of those that have ended, in milliseconds. The kernel counts in steps of 10. */
+export const familyMs = (pid: number): number =>
+  familyOf(pid)
+    .flatMap((one) => procFile(one, "stat").split(") ")[1]?.split(" ").slice(11, 15) ?? [])
+    .reduce((sum, ticks) => sum + 10 * Number(ticks), 0);

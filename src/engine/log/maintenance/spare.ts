@@ -37,8 +37,8 @@ export class Spare {
   #preparing: SegmentHeader | undefined;
   /** The next step of the preparation, while it leaves the disk to writes. */
   #paused: { readonly header: SegmentHeader; readonly position: number } | undefined;
-  /** The bytes written since the last segment was taken. */
-  #writtenBytes = 0;
+  /** The bytes written since the last segment was taken. After a start, the active one may be almost full. */
+  #writtenBytes = Number.POSITIVE_INFINITY;
   /** Whether the manifest on disk lists the prepared segment. Nothing may be written to it before. */
   #isNamed = true;
   /** Whether a write waits for it. Written zeros make small fsyncs quicker, but are not worth waiting for. */

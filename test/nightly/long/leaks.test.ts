@@ -1,4 +1,5 @@
 // One process runs each kind of operation at speed, without a restart, and is judged by the bytes that an operation leaves.
+// It runs without the last compiler, whose data grows for hours, and with the others compiling early and keeping their code.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -6,18 +7,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { KAFKA_ENV, kafkaPort } from "../../support/kafka.ts";
 import { operationsOn, TTL_MS } from "../../support/leaks/operations.ts";
-import { privateMib } from "../../support/process/memory.ts";
+import { trendOf } from "../../support/months/figures.ts";
 import { startNode } from "../../support/process/node.ts";
 import { call } from "../../support/process/node-client.ts";
 
 const LANES = 32;
-const ROUND_OPERATIONS = 10_000;
-const BYTES_MAX = 100;
+const ROUND_OPERATIONS = 5000;
+const BYTES_MAX = 12;
 /** Compiled code and bounded caches grow at first. A leak never stops, so one level stretch of at least so many rounds acquits. */
-const LEVEL_ROUNDS = 3;
-/** Topics that come and go raise private memory for about 20 rounds, and two stretches must fit after that. */
-const ROUNDS_MAX = 60;
-const WARM_ROUNDS = 12;
+const LEVEL_ROUNDS = 6;
+const ROUNDS_MAX = 100;
 
 const directory = mkdtempSync(join(tmpdir(), "ayder-leaks-"));
 const HEAP_FILE = join(directory, "heap");
@@ -26,6 +25,9 @@ const node = await startNode({
   env: {
     ...KAFKA_ENV,
     BUN_OPTIONS: `--preload=${join(import.meta.dir, "../../support/leaks/heap-probe.ts")}`,
+    BUN_JSC_useFTLJIT: "0",
+    BUN_JSC_jitPolicyScale: "0.01",
+    BUN_JSC_forceCodeBlockLiveness: "1",
     HEAP_FILE,
     RF_MEMORY_BYTES: "512MiB",
     RF_SEGMENT_BYTES: "4MiB",
@@ -41,68 +43,66 @@ afterAll(async () => {
 const operations = await operationsOn(node.url, await kafkaPort(node));
 let number = 0;
 
-async function liveHeapBytes() {
+async function liveBytes() {
   writeFileSync(HEAP_FILE, "");
   process.kill(node.pid, "SIGUSR2");
   while (readFileSync(HEAP_FILE).length === 0) await Bun.sleep(10);
-  return Number(readFileSync(HEAP_FILE, "utf8"));
+  return JSON.parse(readFileSync(HEAP_FILE, "utf8"));
 }
 
-/** Private memory shows native leaks too, but its garbage and free pages can hide a small one. The live heap cannot. */
 async function runRound(operation) {
   const end = number + ROUND_OPERATIONS;
-  let mib = Infinity;
   const runLane = async (_, lane) => {
-    while (number < end) {
-      if (number % 100 === 0) mib = Math.min(mib, privateMib(node.pid));
-      await operation(number++, lane);
-    }
+    while (number < end) await operation(number++, lane);
   };
   await Promise.all(Array.from({ length: LANES }, runLane));
-  return { private: mib * 2 ** 20, heap: await liveHeapBytes() };
+  return await liveBytes();
 }
 
-/** Private memory wanders by tens of MiB, so the stretch grows with the run, which makes that count less. */
-function growthOf(sizes) {
-  const rounds = Math.max(LEVEL_ROUNDS, Math.floor(sizes.length / 3));
-  const before = Math.min(...sizes.slice(-2 * rounds, -rounds));
-  return (Math.min(...sizes.slice(-rounds)) - before) / (rounds * ROUND_OPERATIONS);
+/** The most that an operation can have left, by the later half of the rounds. A fall counts too, because it could hide a rise. */
+function boundOf(sizes) {
+  const { slope, error } = trendOf(sizes.slice(-Math.max(LEVEL_ROUNDS, sizes.length >> 1)));
+  return (Math.abs(slope) + 2 * error) / ROUND_OPERATIONS;
 }
 
-async function bytesPerOperation(operation) {
+async function bytesPerOperation(operation, roundsMax = ROUNDS_MAX) {
   // The first round also frees what the operation before has left.
   await runRound(operation);
   const rounds = [];
-  const least = { private: Infinity, heap: Infinity };
-  const bytes = () => Math.round(Math.max(least.private, least.heap));
-  while (rounds.length < ROUNDS_MAX && bytes() > BYTES_MAX) {
+  const least = { native: Infinity, heap: Infinity };
+  const bytes = () => Math.round(Math.max(least.native, least.heap));
+  while (rounds.length < roundsMax && bytes() > BYTES_MAX) {
     rounds.push(await runRound(operation));
-    if (rounds.length < 2 * LEVEL_ROUNDS) continue;
+    if (rounds.length < LEVEL_ROUNDS) continue;
     for (const kind of Object.keys(least))
-      least[kind] = Math.min(least[kind], growthOf(rounds.map((round) => round[kind])));
+      least[kind] = Math.min(least[kind], boundOf(rounds.map((round) => round[kind])));
   }
   return bytes();
 }
 
-// A fresh process grows for about ten rounds, which must not count against the first operation.
+// The buffer of the log's newest entries fills slowly with small ones.
 beforeAll(async () => {
-  for (let round = 0; round < WARM_ROUNDS; round++) await runRound(operations.produce);
+  for (let round = 0; round < 8; round++) await runRound(operations.produce);
 }, 900_000);
 
 test.each(Object.keys(operations))(
   "%s leaves nothing in memory",
   async (name) => {
     const bytes = await bytesPerOperation(operations[name]);
-    console.log(
-      `${name}: ${bytes} bytes per operation, at ${Math.round(privateMib(node.pid))} MiB`,
-    );
+    console.log(`${name}: ${bytes} bytes per operation`);
     expect(bytes).toBeLessThanOrEqual(BYTES_MAX);
   },
   900_000,
 );
 
-test("the judge finds an operation that keeps a value of 200 bytes", async () => {
-  const keep = async (i) =>
-    (await call(node.url, `/kv/kept/${i}`, { method: "PUT", body: "v".repeat(200) })).text();
-  expect(await bytesPerOperation(keep)).toBeGreaterThan(BYTES_MAX);
+test("the judge finds a leak of about 16 bytes an operation", async () => {
+  // A stored key takes about 160 bytes with this value.
+  const keep = async (i, lane) => {
+    await operations.refusal(i, lane);
+    if (i % 10 === 0)
+      await (
+        await call(node.url, `/kv/kept/${i}`, { method: "PUT", body: "v".repeat(100) })
+      ).text();
+  };
+  expect(await bytesPerOperation(keep, 20)).toBeWithin(BYTES_MAX + 1, 2 * BYTES_MAX);
 }, 900_000);

@@ -77,7 +77,7 @@ export async function operationsOn(url, port) {
       await post(`topics/t${i}/produce`, VALUE);
       await ask("PUT", `/broker/groups/t${i}/q`, { mode: "queue" });
       await post("lease", { topic: `t${i}`, group: "q" });
-      await ask("DELETE", `/broker/topics/t${i}`);
+      for (const name of [`t${i}`, `t${i}.dead`]) await ask("DELETE", `/broker/topics/${name}`);
     },
     overview: () => ask("GET", "/admin/overview"),
     "Kafka's records": onKafka(async (kafka) => {

@@ -48,8 +48,8 @@ export async function figuresOf(cluster, minio, ayder) {
   };
 }
 
-/** The slope of the least-squares line through daily values, and its standard error. */
-function trendOf(values) {
+/** The slope of the least-squares line through evenly spaced values, and its standard error. */
+export function trendOf(values) {
   const level = mean(values);
   const days = values.map((_, i) => i - (values.length - 1) / 2);
   const spread = sum(days.map((day) => day ** 2));

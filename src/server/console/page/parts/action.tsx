@@ -6,8 +6,10 @@ import type { Call } from "../../../../client/client/mod.ts";
 import { refreshAll } from "../loading.ts";
 import { unmarked, withNames } from "../names.ts";
 import { ask, type Fields, wordsOf } from "../node.ts";
+import { sendOnce } from "../once.ts";
 import { type Right, type Subject, SubjectContext, useMay } from "../rights.ts";
 import { Command, CopyCurl } from "./curl.tsx";
+import "./double-clicks.ts";
 import { Words } from "./words.tsx";
 
 /** The values of a form's controls, by their names. */
@@ -95,7 +97,8 @@ function useRun(
     setBusy(true);
     showToast({ text: "", isBad: false });
     try {
-      showToast({ text: done(await send(call(values), values), values), isBad: false });
+      const reply = await sendOnce(call(values), (keyed) => send(keyed, values));
+      showToast({ text: done(reply, values), isBad: false });
       succeeded?.();
     } catch (error) {
       const typed = [values["topic"], values["name"], values["group"]];

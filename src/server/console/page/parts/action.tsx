@@ -78,8 +78,10 @@ interface ActionProps {
   readonly send?: (call: Call, values: Values) => Promise<Fields>;
   /** Runs after a success, and returns what the user is told. */
   readonly done: (reply: Fields, values: Values) => string;
-  /** For a destructive action: what will be lost, or undefined if these values lose nothing. The user is asked first. */
-  readonly warning?: string | ((values: Values) => string | undefined);
+  /** For a destructive action: what will be lost, or undefined if these values lose nothing. The user is asked first. It may ask the node for counts. */
+  readonly warning?:
+    | string
+    | ((values: Values) => string | undefined | Promise<string | undefined>);
 }
 
 /** Makes an action's call unless one is under way. */
@@ -146,9 +148,10 @@ function useQuestion(props: ActionProps, failed: (words: string) => void, succee
   const [asked, setAsked] = useState<{ warning: string; call: Call; values: Values }>();
   const call = asked === undefined ? props.call : (): Call => asked.call;
   const { isBusy, run } = useRun({ ...props, call }, failed, succeeded);
-  const begin = (values: Values): void => {
+  const begin = async (values: Values): Promise<void> => {
     try {
-      const warning = typeof props.warning === "function" ? props.warning(values) : props.warning;
+      const warning =
+        typeof props.warning === "function" ? await props.warning(values) : props.warning;
       if (warning === undefined) run(values);
       else setAsked({ warning, call: props.call(values), values });
     } catch (error) {
@@ -160,7 +163,7 @@ function useQuestion(props: ActionProps, failed: (words: string) => void, succee
     setAsked(undefined);
   };
   const question = asked && <Question label={props.label} {...asked} answer={answer} />;
-  return { isBusy, begin, question };
+  return { isBusy, begin: (values: Values): void => void begin(values), question };
 }
 
 /** A button that makes one call. */

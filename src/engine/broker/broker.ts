@@ -15,7 +15,7 @@
 
 import { encodeText } from "../../base/lib/bytes.ts";
 import { atOnce } from "../../base/lib/later.ts";
-import type { Result } from "../../base/lib/result.ts";
+import { type Result, succeed } from "../../base/lib/result.ts";
 import type { BatchRequest } from "../../base/model/batch.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
 import type { DeletionMarks } from "../../base/model/deletion-marks.ts";
@@ -507,7 +507,12 @@ export class Broker {
     const { topic, group } = request;
     return this.queues.has(topic, group)
       ? this.queues.delete(topic, group)
-      : this.#groupChanges.delete(request);
+      : this.#groupChanges.delete(request).then((deleted) => {
+          if (!deleted.ok && deleted.error.code !== "not_found") return deleted;
+          // A group that has never committed exists only in memory.
+          const topicId = this.replica.state.byName(topic)?.id ?? -1;
+          return this.newReaders.forget(topicId, group) ? succeed(undefined) : deleted;
+        });
   }
 
   deleteBefore(request: Parameters<typeof deleteBefore>[1]) {

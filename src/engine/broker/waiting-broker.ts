@@ -94,7 +94,7 @@ export const WAITING_BROKER = {
     size: 0,
   },
   hooks: { receive: refused },
-  newReaders: { note: nothing, has: () => false },
+  newReaders: { note: nothing, has: () => false, all: none },
   kafkaGroups: {
     find: (name: string, user: GroupUser): FoundGroup => ({
       ...user,
@@ -219,6 +219,6 @@ export type BrokerApi = Pick<
 > & {
   readonly backups: Pick<Broker["backups"], "claimBucket">;
   readonly hooks: Pick<Broker["hooks"], "receive">;
-  readonly newReaders: Pick<Broker["newReaders"], "note" | "has">;
+  readonly newReaders: Pick<Broker["newReaders"], "note" | "has" | "all">;
   readonly kafkaTransactions: KafkaTransactionApi;
 };

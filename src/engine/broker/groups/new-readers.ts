@@ -1,5 +1,5 @@
 // The groups that read a topic, or have members in it, and have never committed there. The log has no offset of them, so each node
-// remembers them in memory, for the lag and the problems only.
+// remembers them in memory, for the lists of groups, the lag and the problems.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -56,15 +56,22 @@ export class NewReaders {
 
   /** Yields them, and forgets those that have committed or no longer read. */
   *all(): Generator<Readonly<NewReader>, void> {
-    for (const [key, reader] of this.#readers) {
+    for (const reader of this.#readers.values()) {
       const isRecent = this.#replica.clock.monotonicMs() - reader.lastMs < this.#tuning.newReaderMs;
       if (isRecent && this.#isNew(reader.topicId, reader.group)) yield reader;
-      else {
-        this.#readers.delete(key);
-        this.#untold.delete(reader);
-        this.#bytes -= bytesOf(reader.group);
-      }
+      else this.forget(reader.topicId, reader.group);
     }
+  }
+
+  /** Forgets a group until it reads again. Returns whether it was known. */
+  forget(topicId: number, group: string): boolean {
+    const key = `${topicId} ${group}`;
+    const reader = this.#readers.get(key);
+    if (reader === undefined) return false;
+    this.#readers.delete(key);
+    this.#untold.delete(reader);
+    this.#bytes -= bytesOf(group);
+    return true;
   }
 
   /** Takes the next ones of which the other nodes should hear. */

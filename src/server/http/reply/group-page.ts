@@ -150,7 +150,7 @@ interface GroupPage {
   readonly after: string | undefined;
   readonly limit: number;
   readonly hasQueues: boolean;
-  /** Whether members are counted, and groups that have only members are listed. */
+  /** Whether members are counted, and groups that read or have members are listed even without a commit. */
   readonly hasMembers: boolean;
 }
 
@@ -174,7 +174,8 @@ export async function listGroups(
     .sort((one, other) => (one.name < other.name ? -1 : 1))
     .map((topic) => new PinnedTopic(services, topic));
   const groups: (ShownGroup | ShownQueue)[] = [];
-  const joined = Map.groupBy(hasMembers ? broker.groupMembers.groups() : [], (one) => one.topicId);
+  const active = hasMembers ? [...broker.groupMembers.groups(), ...broker.newReaders.all()] : [];
+  const joined = Map.groupBy(active, (one) => one.topicId);
   let partitions = 0;
   /** Resolves to whether the page has room for all groups of the topic. */
   const add = async (topic: PinnedTopic): Promise<boolean> => {
@@ -183,7 +184,7 @@ export async function listGroups(
     const queues = Array.from(hasQueues ? topic.broker.queues.backlogs(id) : []);
     const others = [
       ...queues.map(({ group, lag }) => ({ group, queueLag: lag })),
-      ...(joined.get(id) ?? []),
+      ...Array.from(new Set(joined.get(id)?.map(({ group }) => group)), (group) => ({ group })),
     ];
     for (const { group, queueLag: lag } of groupsAfter(topic, after, others)) {
       if (groups.length === limit || partitions >= limits.GROUP_LIST_MAX) return false;

@@ -128,6 +128,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
           defaults: newTopicDefaults(services),
           isStrict: query.value.strict ?? false,
           ...(query.value.existing === true && { expects: "existing" }),
+          ...(query.value.if_absent === true && { expects: "missing" }),
         }),
       );
       if (!created.ok) return created;

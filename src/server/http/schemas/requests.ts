@@ -314,6 +314,7 @@ export const TopicSettingsBody = v.object({ settings: TopicSettings });
 export const CreateTopicQuery = v.object({
   strict: flag("`1` refuses the request when the topic exists with other settings."),
   existing: flag("`1` only adds partitions: a missing topic is not created."),
+  if_absent: flag("`1` refuses the request when the topic exists."),
 });
 
 /** Body of a request that creates a topic. */
@@ -416,7 +417,7 @@ export const TokenBody = v.object({
 });
 
 const withMembers = flag(
-  "`1`: count the members too, and show a group that has members but no commit yet. Only the leader answers.",
+  "`1`: count the members too, and show a group that reads or has members, but has no commit yet. Only the leader answers.",
 );
 
 /** URL parameters of the request that lists the consumer groups of all topics. */

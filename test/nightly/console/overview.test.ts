@@ -90,7 +90,12 @@ describe.if(hasTools("chromium"))("the overview, in Chromium", () => {
           .filter({ hasText: new RegExp(`${id}.*ready.*free.*Memory`) })
           .waitFor();
       for (const name of ["Writes", "Reads", "Write latency", "Lag"])
-        await page.getByRole("figure", { name, exact: true }).getByText(/[1-9]/).first().waitFor();
+        await page
+          .getByRole("figure", { name, exact: true })
+          .locator("b")
+          .getByText(/[1-9]/)
+          .first()
+          .waitFor();
       await page.getByRole("table").getByRole("link", { name: "page-views" }).waitFor();
       expect(await page.evaluate("document.documentElement.scrollWidth > innerWidth")).toBe(false);
     });

@@ -40,6 +40,7 @@ test("a result with a time first is drawn by its columns, or by its names", () =
       ],
     }),
   ).toEqual({
+    timeAt: 0,
     timesMs: [day, day + 60_000],
     lines: [
       { label: "a", values: [2, 1] },
@@ -54,8 +55,8 @@ test("a result with a time first is drawn by its columns, or by its names", () =
         [day, "us", 2],
         [day + 1, "eu", 3],
       ],
-    })?.lines,
-  ).toEqual([
+    }),
+  ).toHaveProperty("lines", [
     { label: "eu", values: [1, 3] },
     { label: "us", values: [2, null] },
   ]);
@@ -74,15 +75,33 @@ test.each([
       ["2026-01-02", "b"],
     ],
   ],
-  [
-    [
-      ["2026-01-01", 1],
-      ["2026-01-01", 2],
-      ["2026-01-02", 2],
-    ],
-  ],
 ])("%j is not drawn", (rows) => {
   expect(seriesOf({ columns: ["t", "n"], rows })).toBeUndefined();
+});
+
+test.each([
+  ["several rows have the same t", ["2026-01-01", "2026-01-01", "2026-01-02"]],
+  ["t is null in some rows", ["2026-01-01", null]],
+])("a result is not drawn, and says that %s", (reason, times) => {
+  const rows = times.map((time, n) => [time, n]);
+  expect(seriesOf({ columns: ["t", "n"], rows })).toEqual({
+    reason: expect.stringContaining(reason),
+  });
+});
+
+test("a sum is not taken for the time, a text has its own zone, and numbers can name series", () => {
+  const rows = [
+    [200, "2026-01-01T02:00:00+02:00", 2e9],
+    [500, "2026-01-01 00:00:00+00", 3e9],
+  ];
+  expect(seriesOf({ columns: ["status", "t", "bytes"], rows })).toEqual({
+    timeAt: 1,
+    timesMs: [Date.UTC(2026, 0, 1)],
+    lines: [
+      { label: "200", values: [2e9] },
+      { label: "500", values: [3e9] },
+    ],
+  });
 });
 
 test.each([

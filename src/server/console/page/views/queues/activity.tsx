@@ -76,7 +76,6 @@ export function Activity(props: Props): VNode | null {
           format={duration}
           height={HEIGHT}
           colour={2}
-          hasDots
         />
       </div>
       <p class="quiet">Since the leader started: {totals.join(", ")}.</p>

@@ -1,44 +1,22 @@
-// The result of a statement: a chart if it is one over time, and its rows, with bars for a last column of amounts.
+// The result of a statement: a chart if it is one over time, and its rows.
 
-import type { ComponentChildren, VNode } from "preact";
+import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { counted, duration, short } from "../../format.ts";
+import { UTC } from "../../clocks.ts";
+import { counted, duration } from "../../format.ts";
 import { wordsOf } from "../../node.ts";
 import { Chart } from "../../parts/chart.tsx";
 import { CopyCurl } from "../../parts/curl.tsx";
-import { Bar, Card, Empty } from "../../parts/layout.tsx";
-import { type Column, Pager, Table } from "../../parts/table.tsx";
+import { Card, Empty } from "../../parts/layout.tsx";
+import { Pager, Table } from "../../parts/table.tsx";
+import { columnsOf } from "./columns.tsx";
 import { download, type Result, type Statement, sqlCall } from "./run.ts";
-import { type Cell, seriesOf } from "./series.ts";
+import { seriesOf } from "./series.ts";
 
 const SHOWN_CELLS_MAX = 5000;
 const SHOWN_ROWS_MAX = 500;
-const CELL_CHARS_MAX = 300;
-
-function shown(cell: Cell | undefined): ComponentChildren {
-  if (cell === null) return <i class="quiet">null</i>;
-  const text = String(cell);
-  return text.length > CELL_CHARS_MAX ? `${text.slice(0, CELL_CHARS_MAX)}…` : text;
-}
-
-function columnsOf({ columns, rows }: Result): Column<readonly Cell[]>[] {
-  const own = columns.map((label, at) => ({
-    label,
-    cell: (row: readonly Cell[]) => shown(row[at]),
-    ...(rows.every((row) => typeof row[at] !== "string") && { kind: "number" as const }),
-  }));
-  const amounts = rows.map((row) => row.at(-1));
-  if (
-    columns.length < 2 ||
-    !amounts.every((one): one is number => typeof one === "number" && one >= 0)
-  )
-    return [...own, { label: "", kind: "wide", cell: () => "" }];
-  const largest = Math.max(...amounts);
-  return [
-    ...own,
-    { label: "", kind: "wide", cell: (row) => <Bar share={Number(row.at(-1)) / largest} /> },
-  ];
-}
+/** The numbers of the axis. Those of a result can be far below 1. */
+const AXIS = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 4 });
 
 function Download({ statement }: { readonly statement: Statement }): VNode {
   const [said, say] = useState("");
@@ -69,7 +47,8 @@ export function ResultCard({
   readonly result: Result;
 }): VNode {
   const { columns, rows, stats, notes } = result;
-  const series = useMemo(() => seriesOf(result), [result]);
+  const found = useMemo(() => seriesOf(result), [result]);
+  const series = found && "lines" in found ? found : undefined;
   const first = rows.slice(
     0,
     Math.min(SHOWN_ROWS_MAX, Math.ceil(SHOWN_CELLS_MAX / columns.length)),
@@ -85,9 +64,17 @@ export function ResultCard({
           {note}
         </p>
       ))}
+      {found && "reason" in found && <p class="body quiet">No chart: {found.reason}</p>}
       {series && (
         <div class="body">
-          <Chart label="The result over time" {...series} format={short} height={220} />
+          <Chart
+            label="The result over time"
+            {...series}
+            format={AXIS.format}
+            clock={UTC}
+            isDiscrete
+            height={220}
+          />
         </div>
       )}
       {rows.length === 0 ? (
@@ -98,7 +85,7 @@ export function ResultCard({
             label="Result"
             rows={first}
             keyOf={(_, i) => i}
-            columns={columnsOf({ ...result, rows: first })}
+            columns={columnsOf({ ...result, rows: first }, series?.timeAt)}
           />
         </div>
       )}

@@ -1,10 +1,11 @@
 // Runs a statement for the SQL view. A result can have millions of rows, so only its beginning is read.
 
+import { Decimal } from "../../../../../base/lib/decimal.ts";
 import { type Json, parseExactJson, writeExactJson } from "../../../../../base/lib/json.ts";
 import { AyderError, type Call } from "../../../../../client/client/mod.ts";
 import { ayder, type Fields } from "../../node.ts";
 import type { SqlReply } from "../../replies.ts";
-import type { Cell, Rows } from "./series.ts";
+import type { Cell, Rows } from "./rows.ts";
 
 const ROWS_MAX = 10_000;
 const CHARS_MAX = 8_000_000;
@@ -43,7 +44,8 @@ const cellOf = (value: Json): Cell =>
   value === null ||
   typeof value === "string" ||
   typeof value === "number" ||
-  typeof value === "bigint"
+  typeof value === "bigint" ||
+  value instanceof Decimal
     ? value
     : writeExactJson(value);
 

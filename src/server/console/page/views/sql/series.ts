@@ -1,21 +1,17 @@
-// Finds lines over time in the result of a statement.
+// Finds the series over time in the result of a statement.
 
-/** A value of a result. */
-export type Cell = string | number | bigint | null;
+import { type Cell, cellsOf, type Rows } from "./rows.ts";
+import { hasTimes, isRecordTime, timeOf } from "./times.ts";
 
-/** The columns and rows of a result. */
-export interface Rows {
-  readonly columns: readonly string[];
-  readonly rows: readonly (readonly Cell[])[];
-}
+/** A chart has six colours, each for a full and a hollow mark. */
+const SERIES_MAX = 12;
+/** The columns whose numbers tell where a record is. */
+const PLACE = /^_?(partition|offset)$/;
 
-const LINES_MAX = 6;
-/** Numbers between these are times: in seconds from 2001 on, and in milliseconds. */
-const SECONDS = [1e9, 1e10] as const;
-const MILLISECONDS = [1e12, 1e13] as const;
-
-/** The lines of a chart. */
+/** What a chart shows. Null stands where a series has no value. */
 export interface Series {
+  /** The index of the column that has the times. */
+  readonly timeAt: number;
   readonly timesMs: readonly number[];
   readonly lines: readonly {
     readonly label: string;
@@ -23,46 +19,83 @@ export interface Series {
   }[];
 }
 
-function timeOf(cell: Cell | undefined): number {
-  if (typeof cell === "number") {
-    if (cell >= SECONDS[0] && cell < SECONDS[1]) return 1000 * cell;
-    return cell >= MILLISECONDS[0] && cell < MILLISECONDS[1] ? cell : Number.NaN;
-  }
-  // Dates and times are in UTC, and do not say so.
-  const [, day, time = "00:00"] =
-    /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+)Z?)?$/.exec(String(cell)) ?? [];
-  return Date.parse(`${day}T${time}Z`);
+/** Why a result with a time and a number has no chart. */
+interface NoSeries {
+  readonly reason: string;
 }
 
-const isAmount = (cell: Cell | undefined): boolean => typeof cell !== "string";
+/** The indexes of the columns whose values name a series, and of those that are drawn. */
+interface Roles {
+  readonly names: readonly number[];
+  readonly amounts: readonly number[];
+}
 
 /**
- * The lines of a result whose first column is a time. Each other column of numbers is a line; or, in a result of time, name and
- * number, each name. Undefined for other results, and if a line would have two values at one time.
+ * The series of a result, whatever the order of its columns. Each column of numbers is drawn, once for each combination of the
+ * texts in the other columns. Undefined if the result lacks a time or a number.
  */
-export function seriesOf({ columns, rows }: Rows): Series | undefined {
-  const isByName =
-    columns.length === 3 && rows.every((row) => typeof row[1] === "string" && isAmount(row[2]));
-  const drawn = [...columns.keys()].filter(
-    (at) => at > 0 && rows.every((row) => isAmount(row[at])),
+export function seriesOf(result: Rows): Series | NoSeries | undefined {
+  const timeAt = timeColumnOf(result);
+  if (timeAt === undefined) return undefined;
+  const others = [...result.columns.keys()].filter((at) => at !== timeAt);
+  const numbers = others.filter((at) => !cellsOf(result, at).some(isText));
+  const amounts = numbers.filter((at) => !PLACE.test(result.columns[at] ?? ""));
+  const names = others.filter((at) => !amounts.includes(at));
+  const hasValues = (at: number): boolean => cellsOf(result, at).some((cell) => cell !== null);
+  if (numbers.length === 0) return undefined;
+  if (!amounts.some(hasValues)) return { reason: "no column has amounts, such as count(*)." };
+  if (cellsOf(result, timeAt).includes(null))
+    return { reason: `${result.columns[timeAt]} is null in some rows. Leave them out.` };
+  const wanted = seriesBy(result, timeAt, { names, amounts });
+  if ("lines" in wanted) return wanted;
+  const fallbacks: readonly Roles[] = [
+    // Texts may only describe their rows, as messages do.
+    { names: [], amounts },
+    // Numbers may name a series, as status codes do.
+    { names: [...names, ...amounts.slice(0, -1)], amounts: amounts.slice(-1) },
+  ];
+  const drawn = fallbacks.map((roles) => seriesBy(result, timeAt, roles));
+  return drawn.find((one) => "lines" in one) ?? wanted;
+}
+
+const isText = (cell: Cell): boolean => typeof cell === "string";
+
+/** A large sum looks like a time, so a column of numbers is the last choice. */
+function timeColumnOf(result: Rows): number | undefined {
+  const times = [...result.columns.keys()].filter((at) => hasTimes(cellsOf(result, at)));
+  return (
+    times.find((at) => cellsOf(result, at).some(isText)) ??
+    times.find((at) => isRecordTime(result.columns[at] ?? "")) ??
+    times[0]
   );
+}
+
+function seriesBy(
+  { columns, rows }: Rows,
+  timeAt: number,
+  { names, amounts }: Roles,
+): Series | NoSeries {
   const points = new Map<string, Map<number, number | null>>();
   const times = new Set<number>();
+  const needsColumnName = names.length === 0 || amounts.length > 1;
   for (const row of rows) {
-    const timeMs = timeOf(row[0]);
+    const timeMs = timeOf(row[timeAt]);
+    const words = names.map((at) => (row[at] === "" ? "empty" : String(row[at])));
     times.add(timeMs);
-    for (const at of drawn) {
-      const label = String(isByName ? row[1] : columns[at]);
+    for (const at of amounts) {
+      const label = (needsColumnName ? [...words, columns[at]] : words).join(" · ");
       const line = points.get(label) ?? new Map();
-      if (Number.isNaN(timeMs) || line.has(timeMs)) return undefined;
+      if (line.has(timeMs))
+        return { reason: `several rows have the same ${columns[timeAt]}. Group by it.` };
       points.set(label, line.set(timeMs, row[at] === null ? null : Number(row[at])));
     }
   }
-  if (times.size < 2 || points.size === 0 || points.size > LINES_MAX) return undefined;
+  if (points.size > SERIES_MAX)
+    return { reason: `the result has ${points.size} series, and a chart shows ${SERIES_MAX}.` };
   const timesMs = [...times].sort((one, other) => one - other);
   const lines = Array.from(points, ([label, line]) => ({
     label,
     values: timesMs.map((timeMs) => line.get(timeMs) ?? null),
   }));
-  return { timesMs, lines };
+  return { timeAt, timesMs, lines };
 }

@@ -57,7 +57,7 @@ function Examples({ decode }: Decode): VNode {
               </a>
             ))}
           </p>
-          <p class="quiet">A result whose first column is a time is drawn as a chart.</p>
+          <p class="quiet">A result with a time and a number is drawn as a chart.</p>
         </div>
       )}
     </Card>

@@ -3,7 +3,8 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { href } from "../../address.ts";
-import { moment, relative } from "../../format.ts";
+import { LOCAL } from "../../clocks.ts";
+import { relative } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";
 import { CopyCurl } from "../../parts/curl.tsx";
 import { Shown } from "../../parts/layout.tsx";
@@ -13,10 +14,6 @@ import { type Listed, lacksDecoding, loadMessage, messageCall } from "./pages.ts
 
 /** Longer keys and header values get the view of a value. */
 const LINE_BYTES = 80;
-
-/** A moment with its milliseconds. */
-export const exactMoment = (timeMs: number): string =>
-  `${moment(timeMs)}.${String(timeMs % 1000).padStart(3, "0")}`;
 
 /** What the node has made of a framed key or value. */
 type Part = NonNullable<Listed["decoded"]>["value"];
@@ -119,8 +116,8 @@ export function Message({
             </div>
             <dl>
               <Fact name="Place">{`partition ${partition}, offset ${offset}`}</Fact>
-              <Fact name="Written">{`${exactMoment(timeMs)} (${relative(timeMs)})`}</Fact>
-              {eventMs !== undefined && <Fact name="Event time">{exactMoment(eventMs)}</Fact>}
+              <Fact name="Written">{`${LOCAL.exact(timeMs)} (${relative(timeMs)})`}</Fact>
+              {eventMs !== undefined && <Fact name="Event time">{LOCAL.exact(eventMs)}</Fact>}
               <SchemaFact name="Schema" part={message.decoded?.value} />
               <Fact name="Key">
                 <Whole base64={message.key_b64} part={message.decoded?.key} isLine />

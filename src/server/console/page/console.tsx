@@ -1,4 +1,4 @@
-// The entry point of the console: its frame, the choice of the view, and the question for a token.
+// The entry point of the console: its frame, and the choice of the view.
 
 import { ROOT } from "./root.ts";
 import "./older-browsers.ts";
@@ -12,15 +12,16 @@ import {
   codeOf,
   type Fields,
   hasNoLeader,
+  isSignedOut,
   RIGHTS,
   setInCluster,
-  setToken,
+  signOut,
   wordsOf,
 } from "./node.ts";
-import { Toast, valuesOf } from "./parts/action.tsx";
-import { Field } from "./parts/field.tsx";
+import { Toast } from "./parts/action.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
-import { Card, Empty } from "./parts/layout.tsx";
+import { Empty } from "./parts/layout.tsx";
+import { TokenForm } from "./parts/token-form.tsx";
 import { may, RightsContext, SubjectContext, WHOLE_NODE } from "./rights.ts";
 import { GroupsView } from "./views/groups/view.tsx";
 import { HooksView } from "./views/hooks.tsx";
@@ -48,43 +49,6 @@ const VIEWS: readonly (readonly [
   ["keys", "Keys", "keys", KeysView],
   ["sql", "SQL", "sql", SqlView],
 ];
-
-function TokenForm({ done }: { readonly done: () => void }): VNode {
-  const [error, setError] = useState("");
-  const form = useRef<HTMLFormElement>(null);
-  useEffect(() => form.current?.querySelector("input")?.focus(), []);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    setToken(valuesOf(form.current)["token"] ?? "").then(done, (failure: unknown) =>
-      setError(wordsOf(failure)),
-    );
-  };
-  return (
-    <div class="entrance">
-      <Card title="Open the console">
-        <form ref={form} onSubmit={submit}>
-          <Field
-            label="Token"
-            name="token"
-            type="password"
-            isRequired
-            hint="A token of RF_BEARER_TOKENS, a user's secret, or the text of a container's /data/generated-token. This browser keeps it."
-          />
-          {error !== "" && (
-            <p class="notice" role="alert">
-              {error}
-            </p>
-          )}
-          <footer>
-            <button type="submit" class="primary">
-              Open
-            </button>
-          </footer>
-        </form>
-      </Card>
-    </div>
-  );
-}
 
 /** Says why the node cannot serve, with links to the same view at the others, as it last knew them. A page may call only its own. */
 function Elsewhere({
@@ -125,15 +89,21 @@ function Guard({
 function Console({ enter }: { readonly enter: () => void }): VNode {
   const address = useAddress();
   const [wantsToken, setWantsToken] = useState(false);
-  const rights = useReply(RIGHTS);
+  const rights = useReply(isSignedOut() ? undefined : RIGHTS);
   const readsAll = rights.data !== undefined && may(rights.data, "read", WHOLE_NODE);
   const membership = useReply(readsAll ? "/ha/membership" : undefined, 5000).data?.membership;
   const main = useRef<HTMLElement>(null);
   // Every view has its topic or namespace second in its address, and then its group or queue.
   const [first = "", name, group] = address.segments;
   useEffect(() => void (wantsToken || main.current?.focus()), [address.segments.join("/")]);
+  useEffect(() => setWantsToken(false), [address]);
   setInCluster(membership?.node_count !== 1);
   const code = codeOf(rights.error);
+  const lacksToken = isSignedOut() || code === "unauthorized";
+  const leave = (): void => {
+    signOut();
+    enter();
+  };
   const lacksLeader = useLoaded("ready", hasNoLeader).data === true;
   const why =
     code === "unreachable"
@@ -173,6 +143,12 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
             <span>Change token</span>
           </button>
           {rights.data && (
+            <button type="button" onClick={leave}>
+              <Icon name="leave" />
+              <span>Sign out</span>
+            </button>
+          )}
+          {rights.data && (
             <small>
               {location.host}
               <br />
@@ -184,8 +160,8 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
       </aside>
       <main ref={main} tabIndex={-1}>
         {why && <Elsewhere why={why} nodes={membership?.nodes ?? []} />}
-        {wantsToken || code === "unauthorized" ? (
-          <TokenForm done={enter} />
+        {wantsToken || lacksToken ? (
+          <TokenForm done={enter} cancel={lacksToken ? undefined : () => setWantsToken(false)} />
         ) : (
           rights.data && (
             <RightsContext.Provider value={rights.data}>

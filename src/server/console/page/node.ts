@@ -8,8 +8,11 @@ import { ROOT } from "./root.ts";
 const STORED = "ayder.token";
 /** The token of a node that has none of its own. */
 const KNOWN_TOKEN = "dev";
+const UNKNOWN_TOKEN = "This token is not known, or has expired";
 /** A person waits for each call, and views ask again by themselves. */
 const TIMEOUT_MS = 8000;
+/** The longest page that every list allows. */
+const PAGE_ITEMS = 200;
 
 /** The parsed JSON of a reply. The OpenAPI document describes its fields. */
 export type Fields = ReturnType<typeof JSON.parse>;
@@ -36,16 +39,51 @@ export let ayder = connect();
 /** The route that tells what a token permits. */
 export const RIGHTS = "/auth/token";
 
-/** Uses another token from now on, and keeps it in the browser, if the node accepts it. Throws `AyderError`. */
+/** Uses another token from now on, and keeps it in the browser, if the node accepts it. Throws otherwise. */
 export async function setToken(text: string): Promise<void> {
-  await connect(text.trim()).cluster.text({ path: RIGHTS });
-  localStorage.setItem(STORED, text.trim());
+  const bearer = text.trim();
+  // A header cannot carry other characters.
+  if (!/^[ -\u00ff]+$/.test(bearer)) throw new AyderError("unauthorized", UNKNOWN_TOKEN);
+  await connect(bearer).cluster.text({ path: RIGHTS });
+  localStorage.setItem(STORED, bearer);
   ayder = connect();
 }
+
+/** Forgets the token. An empty one takes its place, because the console would try the known token otherwise. */
+export function signOut(): void {
+  localStorage.setItem(STORED, "");
+  ayder = connect();
+}
+
+/** Whether the user has signed out, and has entered no token since. */
+export const isSignedOut = (): boolean => token() === "";
+
+// Another tab has signed out, or has changed the token.
+window.addEventListener("storage", ({ key }) => key === STORED && location.reload());
 
 /** Makes a call, and parses its reply without rounding numbers. Throws `AyderError`. */
 export const ask = async (call: Call): Promise<Fields> =>
   parseExactly(await ayder.cluster.text(call));
+
+/** The items of all pages of a list. @param member The member of a reply that has them. */
+export async function askAll<Item>(
+  route: string,
+  member: string,
+  query: Query = {},
+  signal?: AbortSignal,
+): Promise<Item[]> {
+  const items: Item[] = [];
+  let after: string | undefined;
+  do {
+    const page = await ask({
+      path: route + queryOf({ ...query, limit: PAGE_ITEMS, after }),
+      signal,
+    });
+    items.push(...page[member]);
+    after = page.next_after ?? undefined;
+  } while (after !== undefined);
+  return items;
+}
 
 /** Whether the node has lost its cluster. The library is not asked, because it would repeat a 503. */
 export async function hasNoLeader(signal: AbortSignal): Promise<boolean> {
@@ -114,6 +152,14 @@ export function setInCluster(isMember: boolean): void {
 export const codeOf = (error: unknown): AyderError["code"] | undefined =>
   error instanceof AyderError ? error.code : undefined;
 
-/** The message of an error, as the user sees it. */
-export const wordsOf = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error);
+/** The message of an error, as the user sees it. The node's own speak of headers and of `cas`, which the console does not show. */
+export function wordsOf(error: unknown): string {
+  if (!(error instanceof AyderError)) return error instanceof Error ? error.message : String(error);
+  const { code, reply, message } = error;
+  if (code === "unauthorized") return UNKNOWN_TOKEN;
+  if (code !== "cas_mismatch" || reply["current"] === undefined) return message;
+  if (reply["expected"] === 0) return "A key of this name exists already";
+  return reply["current"] === 0
+    ? "The key has expired or was deleted meanwhile"
+    : `The key was changed meanwhile, and now has version ${reply["current"]}`;
+}

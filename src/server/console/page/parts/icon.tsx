@@ -16,6 +16,7 @@ const STROKES = {
   docs: "M12 6c-2-2-6-2-9-1v14c3-1 7-1 9 1 2-2 6-2 9-1V5c-3-1-7-1-9 1v14",
   api: "M8 7l-5 5 5 5M16 7l5 5-5 5",
   token: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3",
+  leave: "M10 4H5v16h5M15 8l4 4-4 4M19 12H9",
   shell: "M5 7l5 5-5 5M12 18h7",
   check: "M4.5 12.5l5 5 10-11",
   alert: "M12 4 2.5 20h19zM12 10v4M12 17v.1",

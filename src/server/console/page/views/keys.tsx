@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { KV_TTL_MS_MAX } from "../../../../base/model/kv.ts";
 import type { Call } from "../../../../client/client/mod.ts";
 import { type Address, go, href } from "../address.ts";
 import { counted, duration, size, whole } from "../format.ts";
@@ -28,10 +29,30 @@ interface Entry {
   readonly ttl_ms: number;
 }
 
+/** Reads the typed seconds until a key expires; undefined if it never does. */
+function ttlMsOf({ ttl }: Values): number | undefined {
+  if (!ttl) return undefined;
+  const ttlMs = Math.round(1000 * Number(ttl));
+  if (ttlMs > 0 && ttlMs <= KV_TTL_MS_MAX) return ttlMs;
+  throw new Error(
+    `A key expires in 1 to ${whole(KV_TTL_MS_MAX / 1000)} seconds, or never if the field is empty`,
+  );
+}
+
+/** The seconds until a key expires, as a form shows them. */
+const typedTtl = (entry?: Entry): string =>
+  entry?.ttl_ms ? String(Math.ceil(entry.ttl_ms / 1000)) : "";
+
 /** The call that stores a form's value, if the key still has the version `cas`. 0: if it does not exist. */
-function putCall(namespace: string, key: string, cas: number, values: Values): Call {
-  const { value = "", form, ttl } = values;
-  const query = queryOf({ cas, ttl_ms: ttl ? Math.round(1000 * Number(ttl)) : undefined });
+function putCall(
+  namespace: string,
+  key: string,
+  cas: number,
+  values: Values,
+  ttlMs = ttlMsOf(values),
+): Call {
+  const { value = "", form } = values;
+  const query = queryOf({ cas, ttl_ms: ttlMs });
   const body = form === "base64" ? Uint8Array.fromBase64(value) : value;
   return { method: "PUT", path: path`/kv/${namespace}/${key}` + query, body };
 }
@@ -40,7 +61,6 @@ function ValueFields({ entry }: { readonly entry?: Entry }): VNode {
   const text = entry && textOf(Uint8Array.fromBase64(entry.value));
   // A text area would drop carriage returns.
   const isBase64 = entry !== undefined && (text === undefined || text.includes("\r"));
-  const ttl = entry?.ttl_ms ? Math.ceil(entry.ttl_ms / 1000) : "";
   return (
     <>
       <Field label="Value" name="value" type="area" value={isBase64 ? entry.value : text} />
@@ -50,7 +70,13 @@ function ValueFields({ entry }: { readonly entry?: Entry }): VNode {
         value={isBase64 ? "base64" : "text"}
         options={{ text: "text", base64: "base64" }}
       />
-      <Field label="Expires in seconds" name="ttl" type="number" value={ttl} placeholder="never" />
+      <Field
+        label="Expires in seconds"
+        name="ttl"
+        type="number"
+        value={typedTtl(entry)}
+        placeholder="never"
+      />
     </>
   );
 }
@@ -142,6 +168,15 @@ function Detail(chosen: Chosen): VNode {
   return <Shown of={loaded}>{() => <ValueView bytes={bytes} />}</Shown>;
 }
 
+/** Sends an edit. Every put sets the expiry, so one that the user has not edited is sent as it is now, not as the form has shown it. */
+async function sendEdit({ namespace, entry }: Chosen, call: Call, values: Values): Promise<Fields> {
+  if (values["ttl"] !== typedTtl(entry)) return ask(call);
+  const { key, cas } = entry;
+  const query = queryOf({ key, value_bytes: 1, consistency: "linearizable" });
+  const [now]: readonly Entry[] = (await ask({ path: path`/kv/${namespace}` + query })).keys;
+  return ask({ ...call, ...putCall(namespace, key, cas, values, now?.ttl_ms) });
+}
+
 /** Edits the key as it was when the dialog opened. */
 const Editor = ({ close, ...chosen }: Chosen & { readonly close: () => void }): VNode => (
   <Dialog title={`Edit ${named(chosen.entry.key)}`} onClose={close}>
@@ -153,6 +188,7 @@ const Editor = ({ close, ...chosen }: Chosen & { readonly close: () => void }): 
             label="Store key"
             needs="write"
             call={(values) => putCall(chosen.namespace, entry.key, entry.cas, values)}
+            send={(call, values) => sendEdit({ ...chosen, entry }, call, values)}
             done={stored}
             onClose={close}
           >
@@ -174,14 +210,17 @@ function Keys({ segments: [namespace = ""], query }: Address): VNode {
       path`/kv/${namespace}` +
       queryOf({ values: 1, value_bytes: PREVIEW_BYTES, limit: PAGE_KEYS, prefix, after }),
   };
-  const link = ({ key }: Entry): VNode => (
-    <a
-      href={href(here, { prefix, after, key: key === opened ? undefined : key })}
-      class="key name"
-      aria-expanded={key === opened}
-    >
-      {key}
-    </a>
+  const link = ({ key, ttl_ms: ttlMs }: Entry): VNode => (
+    <>
+      <a
+        href={href(here, { prefix, after, key: key === opened ? undefined : key })}
+        class="key name"
+        aria-expanded={key === opened}
+      >
+        {key}
+      </a>
+      {ttlMs > 0 && <small class="narrow-only quiet">expires in {duration(ttlMs)}</small>}
+    </>
   );
   const actions = (entry: Entry): VNode => (
     <>

@@ -224,7 +224,7 @@ describe.if(hasTools("chromium"))("groups and queues in the console", () => {
         await press("button", "New group", page);
         await page.getByLabel("Topic", { exact: true }).fill("inventory");
         await page.getByLabel("Group", { exact: true }).fill("stock/eu");
-        await confirm("Create group");
+        await press("button", "Create group", page);
         const lag = options === WIDE ? "200 records" : "200";
         await row(page, "Groups", "stock/eu").getByRole("cell", { name: lag }).waitFor();
         await press("link", "stock/eu", page);

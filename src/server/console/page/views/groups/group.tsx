@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { go, href } from "../../address.ts";
-import { duration, whole } from "../../format.ts";
+import { counted, duration, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { named, sentenceOf } from "../../names.ts";
 import { path } from "../../node.ts";
@@ -25,7 +25,7 @@ import type { GroupLag, MemberList } from "../../replies.ts";
 import { ROOT } from "../../root.ts";
 import "./groups.css";
 import { usePace } from "./pace.ts";
-import { type GroupName, groupPath, ResetGroup } from "./reset.tsx";
+import { effectOf, type GroupName, groupPath, ResetGroup } from "./reset.tsx";
 
 /** The names of the protocols that members use. */
 export const PROTOCOLS: Readonly<Record<string, string>> = { http: "HTTP", kafka: "Kafka" };
@@ -149,7 +149,10 @@ const DeleteGroup = (name: GroupName): VNode => (
   <Action
     label="Delete group"
     needs="admin"
-    warning={`The offsets of ${named(name.group)} in ${named(name.topic)} are deleted. If the group reads again, it starts at the first record.`}
+    warning={async () => {
+      const { again } = await effectOf(name, { to: "earliest" });
+      return `The offsets of ${named(name.group)} in ${named(name.topic)} are deleted. If the group comes back, it starts at the first record and reads ${counted(again, "record")} again.`;
+    }}
     call={() => ({ method: "DELETE", path: groupPath(name) })}
     done={() => {
       go(["groups"]);

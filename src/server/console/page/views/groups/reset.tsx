@@ -6,7 +6,7 @@ import type { Call } from "../../../../../client/client/mod.ts";
 import { counted } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";
 import { named } from "../../names.ts";
-import { ask, type Fields, path, withJson, wordsOf } from "../../node.ts";
+import { ask, codeOf, type Fields, path, withJson, wordsOf } from "../../node.ts";
 import { FormButton, type Values, valuesOf } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 
@@ -38,17 +38,23 @@ function targetOf({ to = "earliest", time = "", offset = "" }: Values): unknown 
   throw new Error(`Enter the ${to}`);
 }
 
-function resetCall(name: GroupName, values: Values, isDryRun = false): Call {
+function resetCall(name: GroupName, values: Values, more: object = {}): Call {
   const { partition } = values;
   return withJson(`${groupPath(name)}/reset`, {
     to: targetOf(values),
     ...(partition && { partition: Number(partition) }),
-    ...(isDryRun && { dry_run: true }),
+    ...more,
   });
 }
 
-/** What a reset does, from the replies to its dry run and to one that goes to the first record. */
-function effectOf({ partitions }: Fields, first: Fields): string {
+/** Counts what a reset would do, by its dry run and by one that goes to the first record. */
+export async function effectOf(
+  name: GroupName,
+  values: Values,
+  signal?: AbortSignal,
+): Promise<{ readonly again: number; readonly skipped: number }> {
+  const run = (chosen: Values) => ask({ ...resetCall(name, chosen, { dry_run: true }), signal });
+  const [{ partitions }, first] = [await run(values), await run({ ...values, to: "earliest" })];
   let [again, skipped] = [0, 0];
   for (const [i, { committed_offset: to, previous_offset: from }] of partitions.entries()) {
     // Records that retention has deleted are neither skipped nor read again.
@@ -57,7 +63,23 @@ function effectOf({ partitions }: Fields, first: Fields): string {
     if (moved > 0) skipped += moved;
     else again -= moved;
   }
+  return { again, skipped };
+}
+
+async function effectInWords(
+  name: GroupName,
+  values: Values,
+  signal?: AbortSignal,
+): Promise<string> {
+  const { again, skipped } = await effectOf(name, values, signal);
   return `The group reads ${counted(again, "record")} again and skips ${counted(skipped, "record")}.`;
+}
+
+async function warningOf(name: GroupName, values: Values): Promise<string> {
+  const { to = "", partition } = values;
+  const where = partition ? `partition ${partition}` : "all partitions";
+  const effect = await effectInWords(name, values);
+  return `In ${where} of ${named(name.topic)}, ${named(name.group)} continues with ${TARGETS[to]}. ${effect} Its present offsets are lost. Stop its consumers first.`;
 }
 
 const wasReset = ({ partitions }: Fields): string =>
@@ -65,10 +87,7 @@ const wasReset = ({ partitions }: Fields): string =>
 
 function ResetFields(name: GroupName): VNode {
   const [values, setValues] = useState<Values>({});
-  const dryRun = async (signal: AbortSignal): Promise<string> => {
-    const run = (chosen: Values) => ask({ ...resetCall(name, chosen, true), signal });
-    return effectOf(await run(values), await run({ ...values, to: "earliest" }));
-  };
+  const dryRun = (signal: AbortSignal): Promise<string> => effectInWords(name, values, signal);
   const { data, error } = useLoaded(JSON.stringify(values), dryRun, Infinity);
   return (
     <div
@@ -94,15 +113,26 @@ export const ResetGroup = (name: GroupName): VNode => (
     opener="Reset offsets"
     label="Reset group"
     needs="write"
-    warning={({ to = "", partition }) =>
-      `In ${partition ? `partition ${partition}` : "all partitions"} of ${named(name.topic)}, ${named(name.group)} continues with ${TARGETS[to]}. Its present offsets are lost. Stop its consumers first.`
-    }
+    warning={(values) => warningOf(name, values)}
     call={(values) => resetCall(name, values)}
     done={wasReset}
   >
     <ResetFields {...name} />
   </FormButton>
 );
+
+const nameOf = ({ topic = "", group = "" }: Values): GroupName => ({ topic, group });
+
+/** `if_new` spares only a group that has committed, so a look comes first for one that has only read. */
+async function create(name: GroupName, call: Call): Promise<Fields> {
+  const found = await ask({ path: `${groupPath(name)}?members=1` }).catch((error: unknown) => {
+    if (codeOf(error) !== "not_found") throw error;
+  });
+  const reply = found === undefined ? await ask(call) : undefined;
+  if (reply?.partitions.length > 0) return reply;
+  const kind = found?.mode ?? "group";
+  throw new Error(`The topic ${named(name.topic)} has a ${kind} ${named(name.group)} already`);
+}
 
 /** The button that creates a group, which the API does with a reset. */
 export const NewGroup = (): VNode => (
@@ -111,12 +141,8 @@ export const NewGroup = (): VNode => (
     label="Create group"
     needs="write"
     isPrimary
-    warning={({ topic, group }) =>
-      `If ${named(topic)} has a group ${named(group)} already, it is reset.`
-    }
-    call={(values) =>
-      resetCall({ topic: values["topic"] ?? "", group: values["group"] ?? "" }, values)
-    }
+    call={(values) => resetCall(nameOf(values), values, { if_new: true })}
+    send={(call, values) => create(nameOf(values), call)}
     done={() => "The group is created"}
   >
     <Field label="Topic" name="topic" isRequired />

@@ -3,9 +3,9 @@
 import type { VNode } from "preact";
 import { type Address, href } from "../../address.ts";
 import { counted, duration, whole } from "../../format.ts";
+import { groupsCall } from "../../groups.ts";
 import { useReply } from "../../loading.ts";
 import { named } from "../../names.ts";
-import { queryOf } from "../../node.ts";
 import { Badge, Bar, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { Pager, Table } from "../../parts/table.tsx";
 import type { GroupLag, GroupPage } from "../../replies.ts";
@@ -78,8 +78,7 @@ function GroupTable({ groups }: { readonly groups: readonly GroupLag[] }): VNode
 }
 
 function Groups({ query: { after, topic } }: Address): VNode {
-  const query = queryOf({ members: 1, queues: 0, limit: PAGE_GROUPS, topic, after });
-  const call = { path: `/broker/groups${query}` };
+  const call = groupsCall({ queues: 0, limit: PAGE_GROUPS, topic, after });
   const example = { path: `/broker/consume/${topic ?? "orders"}/billing?member=w1` };
   return (
     <Page title="Groups" note="Consumers, and how far they are behind." actions={<NewGroup />}>
@@ -92,7 +91,7 @@ function Groups({ query: { after, topic } }: Address): VNode {
           {({ groups, next_after: next }) =>
             groups.length === 0 ? (
               <Empty title="No groups yet" call={example}>
-                A group appears when a member joins it, or when it commits an offset.
+                A group appears when it reads, gets a member or commits an offset.
               </Empty>
             ) : (
               <>

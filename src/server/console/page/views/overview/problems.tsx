@@ -4,7 +4,8 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { setOfQueue } from "../../../../../client/client/board/mod.ts";
 import { href } from "../../address.ts";
-import { useReply } from "../../loading.ts";
+import { allGroups } from "../../groups.ts";
+import { type Loaded, useLoaded, useReply } from "../../loading.ts";
 import { sentenceOf } from "../../names.ts";
 import { CopyCurl } from "../../parts/curl.tsx";
 import { Icon } from "../../parts/icon.tsx";
@@ -12,9 +13,12 @@ import { Shown } from "../../parts/layout.tsx";
 import { Words } from "../../parts/words.tsx";
 import type { Problem, ProblemList } from "../../replies.ts";
 import { ROOT } from "../../root.ts";
+import { problemOf } from "../groups/pace.ts";
 
 const PROBLEMS = { path: "/admin/problems" };
 const EVERY_MS = 1000;
+/** The age of a lag costs the node a read in each partition, so many groups are asked for less often. */
+const [GROUPS_EVERY_MS, GROUPS_REST_FACTOR] = [5000, 20];
 /** So many problems are shown until the user asks for all. */
 const FIRST = 5;
 
@@ -60,9 +64,25 @@ const Row = ({ problem }: { readonly problem: Problem }): VNode => (
   </li>
 );
 
+/** The problems that the node has found, and those that the views of groups add. It is no all-clear until the groups are known. */
+function useAllProblems(): Loaded<ProblemList> {
+  const { data, error } = useReply<ProblemList>(PROBLEMS, EVERY_MS);
+  const groups = useLoaded(
+    "groups",
+    (signal) => allGroups(undefined, signal),
+    GROUPS_EVERY_MS,
+    GROUPS_REST_FACTOR,
+  );
+  if (data === undefined) return { error };
+  const ofGroups = groups.data?.flatMap((group) => problemOf(group, data.problems) ?? []) ?? [];
+  const problems = [...new Set([...data.problems, ...ofGroups])];
+  if (problems.length > 0) return { data: { ...data, problems }, error };
+  return { data: groups.data && data, error: error ?? groups.error };
+}
+
 /** The list of problems, or the all-clear. */
 export function Problems(): VNode {
-  const loaded = useReply<ProblemList>(PROBLEMS, EVERY_MS);
+  const loaded = useAllProblems();
   const [showsAll, setShowsAll] = useState(false);
   return (
     <Shown of={loaded}>

@@ -1,7 +1,7 @@
 // The controls of forms, and the search box of lists.
 
 import type { VNode } from "preact";
-import { useId, useState } from "preact/hooks";
+import { useId, useLayoutEffect, useState } from "preact/hooks";
 
 /** A labelled control. Its first value stays what the user makes of it, also when the view is loaded again. */
 export function Field({
@@ -62,7 +62,7 @@ export function Field({
   );
 }
 
-/** A box that narrows a list when the user presses Enter or clears it. */
+/** A box that narrows a list when the user presses Enter or clears it. It drops the spaces around its text, which phones add. */
 export function Search({
   label,
   value = "",
@@ -72,8 +72,8 @@ export function Search({
   readonly value?: string | undefined;
   readonly onSearch: (text: string) => void;
 }): VNode {
-  const [typed, setTyped] = useState({ over: value, text: value });
-  const text = typed.over === value ? typed.text : value;
+  const [text, setText] = useState(value);
+  useLayoutEffect(() => setText(value), [value]);
   return (
     <input
       type="search"
@@ -82,10 +82,12 @@ export function Search({
       placeholder={label}
       value={text}
       onInput={({ currentTarget }) => {
-        setTyped({ over: value, text: currentTarget.value });
+        setText(currentTarget.value);
         if (currentTarget.value === "") onSearch("");
       }}
-      onKeyDown={({ key, currentTarget }) => key === "Enter" && onSearch(currentTarget.value)}
+      onKeyDown={({ key, currentTarget }) =>
+        key === "Enter" && onSearch(currentTarget.value.trim())
+      }
     />
   );
 }

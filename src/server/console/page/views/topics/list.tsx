@@ -17,7 +17,7 @@ const PAGE_TOPICS = 100;
 
 function createCall({ name = "", partitions, ttl }: Values): Call {
   const ttlMs = parsed("ttl_ms", ttl);
-  return withJson("/broker/topics?strict=1", {
+  return withJson("/broker/topics?if_absent=1", {
     name: name.trim(),
     ...(partitions && { partitions: Number(partitions) }),
     ...(ttlMs > 0 && { retention: { ttl_ms: ttlMs } }),
@@ -96,11 +96,7 @@ export function TopicList({ query: { q, after } }: Address): VNode {
     path: `/broker/topics${queryOf({ brief: 1, limit: PAGE_TOPICS, contains: q, after })}`,
   };
   const search = (
-    <Search
-      label="Search topics"
-      value={q}
-      onSearch={(text) => go(["topics"], { q: text.trim() })}
-    />
+    <Search label="Search topics" value={q} onSearch={(text) => go(["topics"], { q: text })} />
   );
   return (
     <Page title="Topics" note="Ordered, durable logs of records." actions={<NewTopic />}>

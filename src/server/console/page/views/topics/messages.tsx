@@ -1,17 +1,17 @@
-// The messages of a topic, newest first: their filters, their pages and the live mode.
+// The messages of a topic, newest first: their pages and the live mode.
 
 import type { VNode } from "preact";
-import { useMemo, useRef } from "preact/hooks";
+import { useEffect, useMemo, useRef } from "preact/hooks";
 import { type Address, go, href } from "../../address.ts";
-import { moment, size, whole } from "../../format.ts";
+import { LOCAL } from "../../clocks.ts";
+import { size, whole } from "../../format.ts";
 import { type Loaded, refreshAll, useLoaded } from "../../loading.ts";
 import type { Fields, Query } from "../../node.ts";
-import { valuesOf } from "../../parts/action.tsx";
-import { Field } from "../../parts/field.tsx";
 import { Card, Empty, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { bytesOf, Preview } from "../../parts/value.tsx";
-import { exactMoment, Message, schemaOf } from "./message.tsx";
+import { Filters, filterOf } from "./filters.tsx";
+import { Message, schemaOf } from "./message.tsx";
 import { noteOf } from "./note.ts";
 import { type Listed, lacksDecoding, loadNewest, loadPage, type Page, pageCall } from "./pages.ts";
 import { produceCall } from "./write.tsx";
@@ -28,12 +28,6 @@ interface Props {
 /** A page, which is stale while the next one is loaded. */
 type ShownPage = Page & { readonly isStale: boolean };
 
-const filterOf = ({ partition, key, text, context }: Address["query"]): Query => ({
-  partition,
-  key,
-  text,
-  context,
-});
 /** Few registries have contexts, so the control for one appears only when a record needs it. */
 const lacksContext = ({ decoded }: Listed): boolean =>
   [decoded?.key, decoded?.value].some((part) =>
@@ -47,66 +41,6 @@ const placeOf = ({
 /** The message that is open: the one that the user chose, or else the one that the address names. */
 const openedOf = ({ open, partition, offset }: Address["query"]): string | undefined =>
   open ?? (partition && offset ? placeOf({ partition, offset }) : undefined);
-
-/** A time of an address as a control shows it. The address has it in UTC, so that it means the same for everybody. */
-const localOf = (time = ""): string =>
-  Number.isNaN(Date.parse(time)) ? "" : moment(Date.parse(time)).replace(" ", "T");
-
-function Filters({
-  topic: { topic: name, partitions },
-  query,
-  hasContext,
-}: Props & { readonly hasContext: boolean }): VNode {
-  const numbers = Array.from({ length: partitions }, (_, at) => [`p${at}`, `${at}`]);
-  // Controls keep what the user has typed, and the focus. They begin anew only when something else changes the address.
-  const address = JSON.stringify([filterOf(query), query["offset"], query["time"]]);
-  const form = useRef({ address, version: 0, isSent: false }).current;
-  if (address !== form.address)
-    Object.assign(form, { address, version: form.version + (form.isSent ? 0 : 1), isSent: false });
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    const {
-      partition = "",
-      time,
-      offset,
-      ...texts
-    } = valuesOf(event.currentTarget as HTMLFormElement);
-    // Of a time and an offset, the one that was just changed counts.
-    const isByTime = time && (!offset || offset === query["offset"]);
-    // The control has no milliseconds, so the page begins at the end of the chosen second.
-    const start = isByTime
-      ? { time: new Date(Date.parse(time) + 999).toISOString() }
-      : { offset, live: offset ? undefined : query["live"] };
-    const next = href(["topics", name], { partition: partition.slice(1), ...texts, ...start });
-    if (next === location.hash) refreshAll();
-    else form.isSent = !(time && offset);
-    location.hash = next;
-  };
-  const field = (id: string) => ({ name: id, value: query[id] });
-  return (
-    <form key={form.version} class="filters" aria-label="Find messages" onSubmit={submit}>
-      <Field {...field("text")} label="Contains" placeholder="any text" />
-      <Field {...field("key")} label="Key" placeholder="any" />
-      <Field
-        {...field("partition")}
-        label="Partition"
-        value={`p${query["partition"] ?? ""}`}
-        options={Object.fromEntries([["p", "all"], ...numbers])}
-      />
-      <Field {...field("offset")} label="Up to offset" type="number" placeholder="newest" />
-      <Field
-        {...field("time")}
-        label="Up to time"
-        type="datetime-local"
-        value={localOf(query["time"])}
-      />
-      {hasContext && (
-        <Field {...field("context")} label="Schema context" placeholder="by subject" />
-      )}
-      <button type="submit">Find</button>
-    </form>
-  );
-}
 
 function usePage(
   topic: string,
@@ -143,7 +77,7 @@ function columnsOf(
   opened: string | undefined,
 ): readonly Column<Listed>[] {
   const time = (message: Listed): VNode => {
-    const [day, clock] = exactMoment(message.timestamp_ms).split(" ");
+    const [day, clock] = LOCAL.exact(message.timestamp_ms).split(" ");
     return (
       <a class="opener" href={linkOf(message)} aria-expanded={placeOf(message) === opened}>
         <span class="minor">{day} </span>
@@ -199,6 +133,12 @@ function Nothing({ topic, page }: { readonly topic: string; readonly page: Page 
   );
 }
 
+/** Brings the open message into sight, or its beginning if it is taller than the window. */
+function showOpened(): void {
+  for (const part of [".detail", ".open .opener"])
+    document.querySelector(`.messages ${part}`)?.scrollIntoView({ block: "nearest" });
+}
+
 /** The tab. */
 export function Messages({ topic, query }: Props): VNode {
   const name: string = topic.topic;
@@ -208,6 +148,8 @@ export function Messages({ topic, query }: Props): VNode {
   const opened = openedOf(query);
   const isPaused = Boolean(opened) && opened !== "none";
   const loaded = usePage(name, wanted, Boolean(live), isPaused);
+  const linked = loaded.data?.isStale === false && query["open"] === undefined ? opened : undefined;
+  useEffect(() => void (linked && showOpened()), [linked]);
   const here = ["topics", name];
   const to = (place: Query): string => href(here, { ...filter, ...place });
   const toggle = (message: Listed): string =>

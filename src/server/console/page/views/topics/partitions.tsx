@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { href } from "../../address.ts";
 import { counted, size, whole } from "../../format.ts";
+import { groupsCall } from "../../groups.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, path, withJson } from "../../node.ts";
 import { FormButton } from "../../parts/action.tsx";
@@ -17,6 +18,11 @@ export const recordsOf = ({
   aborted = 0,
 }: Fields): number => next - start - aborted;
 
+const recordsBefore = (partition: Fields, offset: number): number =>
+  partition === undefined
+    ? 0
+    : Math.max(0, Math.min(offset, partition.next_offset) - partition.start_offset);
+
 const DeleteRecords = ({ topic }: { readonly topic: Fields }): VNode => (
   <FormButton
     opener="Delete records"
@@ -30,7 +36,7 @@ const DeleteRecords = ({ topic }: { readonly topic: Fields }): VNode => (
       })
     }
     warning={({ partition, offset }) =>
-      `All records of partition ${partition} before offset ${offset} are deleted, also those that a group has not read.`
+      `This deletes ${counted(recordsBefore(topic.partition_details[Number(partition)], Number(offset)), "record")} of partition ${partition}: all before offset ${offset}, also those that a group has not read.`
     }
     done={({ deleted_count: count }) => `Deleted ${counted(count, "record")}`}
   >
@@ -46,7 +52,7 @@ const DeleteRecords = ({ topic }: { readonly topic: Fields }): VNode => (
 );
 
 function Readers({ topic }: { readonly topic: string }): VNode {
-  const call = { path: path`/broker/groups?topic=${topic}` };
+  const call = groupsCall({ topic });
   const viewOf = ({ mode }: Fields): string => (mode === "queue" ? "queues" : "groups");
   return (
     <Card title="Groups and queues" call={call} isFlush>

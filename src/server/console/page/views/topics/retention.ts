@@ -15,7 +15,6 @@ const SPELLINGS: Readonly<Record<Limit, Readonly<Record<string, number>>>> = {
   ttl_ms: {
     sec: 1000,
     second: 1000,
-    m: 60_000,
     minute: 60_000,
     hour: 3_600_000,
     day: 86_400_000,
@@ -49,6 +48,10 @@ export function parsed(limit: Limit, text = ""): number {
   if (lower === "" || lower === "0") return 0;
   if (lower === "unlimited") return UNLIMITED;
   const [, number, name] = /^(\d*\.?\d+) *([a-z]+)$/.exec(lower) ?? [];
+  if (limit === "ttl_ms" && name === "m")
+    throw new Error(
+      `${text.trim()} could be minutes or months. Write min for minutes, or d for days`,
+    );
   const units = Object.entries({ ...UNITS[limit], ...SPELLINGS[limit] });
   const [, unit = 0] =
     units.find(([one]) => [name, name?.replace(/(?<=...)s$/, "")].includes(one.toLowerCase())) ??

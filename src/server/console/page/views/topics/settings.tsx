@@ -2,14 +2,13 @@
 
 import type { VNode } from "preact";
 import type { Call } from "../../../../../client/client/mod.ts";
-import { go } from "../../address.ts";
 import { counted } from "../../format.ts";
 import { named } from "../../names.ts";
 import { type Fields, path, withJson } from "../../node.ts";
-import { Action, Form, type Values } from "../../parts/action.tsx";
+import { Form, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
-import { useMay } from "../../rights.ts";
+import { Deletion } from "./deletion.tsx";
 import {
   inEffect,
   isCompacting,
@@ -37,15 +36,17 @@ const configure = ({ topic }: Fields, settings: object): Call =>
 function Retention({ topic }: Props): VNode {
   const limits = Object.keys(LIMITS) as Limit[];
   const settingOf = (value: number): number | null => (value === UNLIMITED ? -1 : value || null);
+  const edited = (values: Values): Limit[] =>
+    limits.filter((limit) => values[limit] !== typed(limit, topic.retention[limit]));
   const call = (values: Values): Call =>
     configure(
       topic,
       Object.fromEntries(
-        limits.map((limit) => [LIMITS[limit], settingOf(parsed(limit, values[limit]))]),
+        edited(values).map((limit) => [LIMITS[limit], settingOf(parsed(limit, values[limit]))]),
       ),
     );
   const warning = (values: Values): string | undefined =>
-    limits
+    edited(values)
       .map((limit) => [limit, inEffect(topic, limit, parsed(limit, values[limit]))] as const)
       .filter(([limit, value]) => value < inEffect(topic, limit))
       .map(([limit, value]) => `${lossOf(limit, value)} from ${named(topic.topic)}, ${AT_ONCE}`)
@@ -84,7 +85,7 @@ function PartitionCount({
       throw new Error(
         `The topic has ${counted(partitions, "partition")}, and their number can only grow`,
       );
-    return withJson("/broker/topics", { name, partitions: Number(count) });
+    return withJson("/broker/topics?existing=1", { name, partitions: Number(count) });
   };
   return (
     <Card title="Partitions">
@@ -170,6 +171,7 @@ function Others({ topic }: Props): VNode {
     );
     return (
       <Field
+        key={`${name} ${settings[name]}`}
         label={name}
         name={name}
         value={settings[name]}
@@ -187,7 +189,7 @@ function Others({ topic }: Props): VNode {
         warning={(values) => lossesOf(topic, values)}
         done={() => "The settings are saved"}
       >
-        <div class="fields" key={JSON.stringify(settings)}>
+        <div class="fields">
           {choice(
             "cleanup.policy",
             "delete",
@@ -201,6 +203,7 @@ function Others({ topic }: Props): VNode {
             "LogAppendTime stores no event times.",
           )}
           <Field
+            key={`bytes ${settings["max.message.bytes"]}`}
             label="max.message.bytes"
             name="max.message.bytes"
             type="number"
@@ -209,6 +212,7 @@ function Others({ topic }: Props): VNode {
             hint="The largest record or Kafka batch."
           />
           <Field
+            key={`others ${others}`}
             label="More of Kafka's settings"
             name="others"
             type="area"
@@ -222,30 +226,6 @@ function Others({ topic }: Props): VNode {
   );
 }
 
-function Deletion({ topic: { topic: name } }: Props): VNode | null {
-  if (!useMay("admin")) return null;
-  const done = (): string => {
-    go(["topics"]);
-    return `The topic ${named(name)} is deleted`;
-  };
-  const action = (
-    <Action
-      label="Delete topic"
-      needs="admin"
-      warning={`The topic ${named(name)} is deleted with all its records, groups and queues.`}
-      call={() => ({ method: "DELETE", path: path`/broker/topics/${name}` })}
-      done={done}
-    />
-  );
-  return (
-    <Card title="Delete this topic" actions={action}>
-      <p class="quiet">
-        Its records, groups and queues are deleted with it. This cannot be undone.
-      </p>
-    </Card>
-  );
-}
-
 /** The tab. */
 export const Settings = ({ topic }: Props): VNode => (
   <>
@@ -254,6 +234,6 @@ export const Settings = ({ topic }: Props): VNode => (
       <PartitionCount topic={topic} />
     </div>
     <Others topic={topic} />
-    <Deletion topic={topic} />
+    <Deletion topic={topic.topic} />
   </>
 );

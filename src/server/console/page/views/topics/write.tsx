@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Call } from "../../../../../client/client/mod.ts";
 import { refreshAll } from "../../loading.ts";
 import { named } from "../../names.ts";
-import { type Fields, path, queryOf } from "../../node.ts";
+import { ask, type Fields, path, queryOf } from "../../node.ts";
 import { FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { isCompacting } from "./retention.ts";
@@ -23,6 +23,12 @@ export function produceCall(
   });
   const body = form === "null" ? "" : form === "base64" ? Uint8Array.fromBase64(value) : value;
   return { path: path`/broker/topics/${topic}/produce` + query, body };
+}
+
+/** A write would create a topic that was deleted while the form was open. */
+async function sendIfPresent(topic: string, call: Call): Promise<Fields> {
+  await ask({ path: path`/broker/topics/${topic}?consistency=linearizable` });
+  return ask(call);
 }
 
 /** A button that opens the form. */
@@ -44,6 +50,7 @@ export function WriteMessage({ topic }: { readonly topic: Fields }): VNode {
       needs="produce"
       isPrimary
       call={(values) => produceCall(topic.topic, values)}
+      send={(call) => sendIfPresent(topic.topic, call)}
       warning={({ form, key }) =>
         form === "null" && isCompacting(topic.settings?.["cleanup.policy"])
           ? `Compaction deletes all records of ${named(topic.topic)} with the key ${named(key)}.`

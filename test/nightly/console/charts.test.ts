@@ -1,7 +1,7 @@
 // The chart of a statement shows exactly its table. The tests read the pixels of its canvas.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { hasTools } from "../../support/available.ts";
 import { consoleNode, photograph } from "../../support/console-node.ts";
 import { waitUntil } from "../../support/process/node.ts";
@@ -140,8 +140,12 @@ describe.if(hasTools("chromium"))("the console's charts, in Chromium", () => {
     await open(address("select * from logs"), async (page) => {
       await page.getByRole("columnheader", { name: "time_ms (UTC)" }).waitFor();
       await page.getByRole("cell", { name: /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}$/ }).waitFor();
-      const box = await page.getByText(line, { exact: true }).boundingBox();
-      expect(box?.width).toBeLessThan(600);
+      const rightOf = async (part: Locator): Promise<number> => {
+        const box = await part.boundingBox();
+        return box === null ? Number.NaN : box.x + box.width;
+      };
+      const edge = await rightOf(page.locator(".sql-rows"));
+      expect(await rightOf(page.getByText(line, { exact: true }))).toBeLessThan(edge);
       await page.getByText("No chart: no column has amounts").waitFor();
       await photograph(page, "select-all");
     });

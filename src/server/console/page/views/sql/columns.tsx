@@ -7,11 +7,13 @@ import type { Column } from "../../parts/table.tsx";
 import { type Cell, cellsOf, type Rows } from "./rows.ts";
 import { hasTimes, isRecordTime, isUtcText, timeOf } from "./times.ts";
 
-/** Longer texts wrap. */
+/** A column with longer texts takes the spare width, and wraps them. */
 const LINE_CHARS_MAX = 40;
 const CELL_CHARS_MAX = 2000;
 
 type ResultColumn = Column<readonly Cell[]>;
+
+const SPARE: ResultColumn = { label: "", kind: "wide", cell: () => "" };
 
 /** The columns of a table. @param timeAt The column whose times a chart shows. */
 export function columnsOf(result: Rows, timeAt: number | undefined): ResultColumn[] {
@@ -22,7 +24,7 @@ export function columnsOf(result: Rows, timeAt: number | undefined): ResultColum
     own.at(-1)?.kind !== "number" ||
     !amounts.every((one): one is number => typeof one === "number" && one >= 0)
   )
-    return [...own, { label: "", kind: "wide", cell: () => "" }];
+    return own.some(({ kind }) => kind === "wide") ? own : [...own, SPARE];
   const largest = Math.max(...amounts);
   return [
     ...own,
@@ -42,8 +44,10 @@ function columnOf(result: Rows, at: number, isCharted: boolean): ResultColumn {
     if (isRecordTime(name)) return column(`${name} (UTC)`, asTime);
     if (isCharted) return column(name, withTime);
   }
-  const hasTexts = cells.some((cell) => typeof cell === "string");
-  return hasTexts ? column(name, asText) : { ...column(name, String), kind: "number" };
+  const texts = cells.filter((cell) => typeof cell === "string");
+  if (texts.length === 0) return { ...column(name, String), kind: "number" };
+  const isLong = texts.some((text) => text.length > LINE_CHARS_MAX);
+  return isLong ? { ...column(name, asText), kind: "wide" } : column(name, String);
 }
 
 const asTime = (cell: Cell): ComponentChildren => (
@@ -59,7 +63,6 @@ const withTime = (cell: Cell): ComponentChildren => (
 
 function asText(cell: Cell): ComponentChildren {
   const text = String(cell);
-  if (text.length <= LINE_CHARS_MAX) return text;
   return (
     <div class="sql-text">
       {text.slice(0, CELL_CHARS_MAX)}

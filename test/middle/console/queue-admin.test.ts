@@ -159,7 +159,7 @@ describe.if(hasTools("chromium"))("steering and questions in the console", () =>
   test("compaction, a short retention and a tombstone are asked about in words", async () => {
     await ayder.topics.create("audit", { partitions: 1 });
     await open("topics/audit?tab=settings", async (page) => {
-      await page.getByLabel("Keep records for").fill("6M");
+      await page.getByLabel("Keep records for").fill("6min");
       await answer(page, "Save retention", "older than 6 minutes", "Cancel");
       await page.getByLabel("cleanup.policy").selectOption("compact");
       await answer(page, "Save settings", "keeps only the last record of each key", "Cancel");

@@ -55,7 +55,7 @@ export class NewReaders {
   }
 
   /** Yields them, and forgets those that have committed or no longer read. */
-  *all(): Generator<Readonly<NewReader>, void> {
+  *all(): Iterable<Readonly<NewReader>> {
     for (const reader of this.#readers.values()) {
       const isRecent = this.#replica.clock.monotonicMs() - reader.lastMs < this.#tuning.newReaderMs;
       if (isRecent && this.#isNew(reader.topicId, reader.group)) yield reader;

@@ -69,7 +69,10 @@ const SECTIONS: Readonly<Record<string, readonly Diagram[]>> = {
     [
       "Records that groups are behind",
       "none",
-      [`max by (topic, group) (ayder_group_lag_records{${NODES}})`, "{{topic}} {{group}}"],
+      [
+        `max by (topic, group) (sum without (partition) (ayder_group_lag_records{${NODES}}))`,
+        "{{topic}} {{group}}",
+      ],
     ],
     [
       "Messages in work queues",

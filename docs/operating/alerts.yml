@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: "The disk is filling up; the node will soon refuse writes with disk_full"
       - alert: AyderGroupBehind
-        expr: ayder_group_lag_records > 100000
+        expr: sum without (partition) (ayder_group_lag_records) > 100000
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -121,7 +121,6 @@ const BROKER: Choices<BrokerTuning> = {
   idleGroupsNamed: [0, 1],
   groupRoundMs: [0, 1000],
   groupsPerCheckMax: [1, 3],
-  busiestGroupsMax: [1, 2],
 
   retentionPassMs: [0],
   partitionsPerStepMax: [1, 3],

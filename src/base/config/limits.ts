@@ -255,7 +255,7 @@ export const ALARM_TICK_MS = 50;
 export const STOP_GRACE_MS = 10_000;
 /** Maximum number of topics that have metrics of their own. The metrics sum up all others, which keeps the scrape small. */
 export const METRIC_TOPICS_MAX = 200;
-/** Maximum number of (consumer group, partition) pairs that have metrics of their own. */
+/** Maximum number of (consumer group, partition) pairs that have metrics of their own. Other groups have their sum. */
 export const METRIC_GROUPS_MAX = 500;
 /** Maximum number of nodes of a cluster: each additional node is one more to replicate to and to wait for. */
 export const CLUSTER_NODES_MAX = 9;

@@ -23,7 +23,7 @@ export type { IdUser } from "./kafka/id-owners.ts";
 export type { TransactionError, Transactor } from "./kafka/transaction-protocol.ts";
 export type { TransactionView } from "./kafka/transaction-views.ts";
 export type { KeyChange, KeyChangesFound } from "./kv/key-changes.ts";
-export { NodeProbe } from "./probe.ts";
+export { type GroupLag, NodeProbe } from "./probe.ts";
 export { lettersTopicOf } from "./queues/dead-letter-topic.ts";
 export type {
   Job,

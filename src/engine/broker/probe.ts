@@ -8,13 +8,13 @@ import type { Broker } from "./broker.ts";
 import { healthOf } from "./member-health.ts";
 import { whyStale } from "./readiness.ts";
 
-/** The lag of one consumer group in one partition. */
-interface GroupLag {
+/** The lag of one consumer group in a topic: the readable records that it has not committed yet. */
+export interface GroupLag {
   readonly topic: string;
   readonly group: string;
-  readonly partition: number;
-  /** Number of records in the partition that the consumer group has not committed yet. */
   readonly lag: number;
+  /** The partitions in which it has a commit or a lag. */
+  readonly partitions: readonly { readonly partition: number; readonly lag: number }[];
 }
 
 /** Reads the statistics of one node. Counters start when the process starts. */
@@ -38,53 +38,37 @@ export class NodeProbe {
     yield* this.#broker.replica.state.topics();
   }
 
-  /** Lag of consumer groups: of all groups, or only of the busiest when there are many. */
+  /** The lag of every consumer group. The state may change between two of them. */
   *groups(): Iterable<GroupLag> {
-    const { groups } = this.#broker.replica.state;
-    const shown = new Map<string, { readonly topic: Topic; readonly group: string }>();
-    for (const { topic, group, partition, committedOffset } of this.#commits()) {
-      shown.set(`${topic.id} ${group}`, { topic, group });
-      yield* this.#lagOf(topic, group, partition, committedOffset);
-    }
-    for (const { topicId, group } of this.#broker.newReaders.all()) {
-      const topic = this.#broker.replica.state.byId(topicId);
-      if (topic !== undefined) shown.set(`${topicId} ${group}`, { topic, group });
-    }
-    // Partitions without a commit come last, so that the limit of series never hides a whole group for them.
-    for (const { topic, group } of shown.values()) {
-      const name = encodeText(group);
-      for (const partition of topic.nextOffset.keys()) {
-        if (groups.has(topic.id, partition, name)) continue;
-        for (const one of this.#lagOf(topic, group, partition, -1)) if (one.lag > 0) yield one;
+    const { newReaders, replica } = this.#broker;
+    const readers = Map.groupBy(newReaders.all(), ({ topicId }) => topicId);
+    for (const topic of [...replica.state.topics()]) {
+      // Only the leader has the records of a rocket topic.
+      if (topic.mode === "rocket" && !replica.isLeading) continue;
+      const shown = new Set<string>();
+      for (const { group } of readers.get(topic.id) ?? []) {
+        shown.add(group);
+        yield this.#lagOf(topic, group);
+      }
+      for (let after: Uint8Array | undefined; ; ) {
+        const [next] = replica.state.groups.slots(topic.id, after);
+        if (next === undefined) break;
+        after = next.name.slice();
+        const group = decodeText(after);
+        if (!shown.has(group)) yield this.#lagOf(topic, group);
       }
     }
   }
 
-  *#commits() {
-    const { state } = this.#broker.replica;
-    if (state.groups.size <= this.#broker.tuning.busiestGroupsMax) {
-      for (const topic of state.topics())
-        for (const commit of state.groups.of(topic.id)) yield { topic, ...commit };
-      return;
-    }
-    for (const { topicId, partition, name } of this.#broker.groupRounds.busiest.groups) {
-      const topic = state.byId(topicId);
-      const committedOffset = state.groups.get(topicId, partition, name);
-      if (topic !== undefined && state.groups.has(topicId, partition, name))
-        yield { topic, group: decodeText(name), partition, committedOffset };
-    }
-  }
-
-  /** Yields a consumer group's lag, or nothing when it is unknown: only the leader has the records of a rocket (in-memory) topic. */
-  *#lagOf(
-    topic: Topic,
-    group: string,
-    partition: number,
-    committedOffset: number,
-  ): Iterable<GroupLag> {
-    if (topic.mode === "rocket" && !this.#broker.replica.isLeading) return;
-    const lag = this.#broker.recordCount(topic.id, partition, committedOffset + 1);
-    yield { topic: topic.name, group, partition, lag };
+  #lagOf({ id, name, partitions: length }: Topic, group: string): GroupLag {
+    const slots = this.#broker.replica.state.groups.named(id, encodeText(group));
+    const commits = new Map(Array.from(slots, (slot) => [slot.partition, slot.committedOffset]));
+    const partitions = Array.from({ length }, (_, partition) => ({
+      partition,
+      lag: this.#broker.recordCount(id, partition, (commits.get(partition) ?? -1) + 1),
+    })).filter(({ partition, lag }) => lag > 0 || commits.has(partition));
+    const lag = partitions.reduce((sum, one) => sum + one.lag, 0);
+    return { topic: name, group, lag, partitions };
   }
 
   /** Statistics of all work queues. Only the leader has these statistics. */

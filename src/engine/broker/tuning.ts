@@ -50,8 +50,6 @@ export interface BrokerTuning {
   /** Milliseconds between the starts of two scans for idle consumer groups, and the number of groups scanned per step. */
   readonly groupRoundMs: number;
   readonly groupsPerCheckMax: number;
-  /** Number of consumer groups that get their own metrics, counted per partition. The groups with the most commits are chosen. */
-  readonly busiestGroupsMax: number;
 
   // -- thresholds of the periodic pass that deletes records by age and size (retention)
   /** Milliseconds between the starts of two retention passes. */
@@ -294,7 +292,6 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   idleGroupsNamed: 5,
   groupRoundMs: 60_000,
   groupsPerCheckMax: 1000,
-  busiestGroupsMax: 500,
 
   retentionPassMs: 1000,
   partitionsPerStepMax: 2000,

@@ -2,7 +2,7 @@
 // group. Each topic has a list of its slots, sorted by the groups' names. A committed offset never decreases, unless the
 // group is reset or deleted. Memory is freed when groups are deleted.
 //
-// slot: topic u32 | group length u16, partition u16 | committed offset f64 | hour of the last commit u32 | commits since the start u32 | group
+// slot: topic u32 | group length u16, partition u16 | committed offset f64 | hour of the last commit u32 | group
 
 import { decodeLatin1, decodeText, putU64, viewOf } from "../../base/lib/bytes.ts";
 import type { PrintSum } from "../../base/lib/checksum.ts";
@@ -14,7 +14,7 @@ import { GroupIndex } from "./group-index.ts";
 import { GroupNotes } from "./group-notes.ts";
 import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 
-const FIXED_BYTES = 24;
+const FIXED_BYTES = 20;
 const NO_GROUP: Uint8Array = new Uint8Array(0);
 /** A partition number that sorts after all real ones, for seeking past a consumer group. */
 const BEHIND_ALL = 1 << 16;
@@ -33,8 +33,6 @@ interface GroupSlot {
   readonly partition: number;
   readonly committedOffset: number;
   readonly hour: number;
-  /** Number of the consumer group's commits in this partition that this node has applied since startup. */
-  readonly commits: number;
 }
 
 /** The in-memory table of the committed offsets of all consumer groups in all topics. */
@@ -131,14 +129,12 @@ export class GroupTable {
       view.setUint32(at, topicId, true);
       view.setUint16(at + 4, group.length, true);
       view.setUint16(at + 6, partition, true);
-      view.setUint32(at + 20, 0, true);
       bytes.set(group, at + FIXED_BYTES);
     }
     if (known < 0 || committedOffset >= view.getFloat64(at + 8, true)) {
       view.setFloat64(at + 8, committedOffset, true);
       this.#notes.set(topicId, partition, group, note);
     }
-    view.setUint32(at + 20, Math.min(view.getUint32(at + 20, true) + 1, 0xff_ff_ff_ff), true);
     if (known < 0 || hour > 0) view.setUint32(at + 16, hour, true);
     this.sweep(this.#tuning.groupsSweptPerChange);
   }
@@ -261,7 +257,6 @@ export class GroupTable {
       partition: view.getUint16(at + 6, true),
       committedOffset: view.getFloat64(at + 8, true),
       hour: view.getUint32(at + 16, true),
-      commits: view.getUint32(at + 20, true),
     };
   }
 

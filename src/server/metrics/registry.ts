@@ -8,6 +8,7 @@ import type { NodeProbe } from "../../engine/broker/mod.ts";
 import type { HttpServer } from "../http/mod.ts";
 import type { KafkaStats } from "../kafka/mod.ts";
 import { type BucketSources, bucketMetrics } from "./bucket.ts";
+import { groupLagText } from "./group-lag.ts";
 import { hookMetrics } from "./hooks.ts";
 import { kafkaMetrics } from "./kafka.ts";
 import { memoryMetrics } from "./memory.ts";
@@ -48,7 +49,7 @@ export interface Metrics {
 export interface SeriesLimits {
   /** Maximum number of topics that have Prometheus series of their own. All other topics share one series. */
   readonly topicsMax: number;
-  /** Maximum number of consumer groups, counted per partition, that have Prometheus series. Other groups have none. */
+  /** Maximum number of series for single partitions of consumer groups. Each other group has one series. */
   readonly groupsMax: number;
 }
 
@@ -85,10 +86,11 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...processMetrics(sources.every ?? ownTimer),
   ];
   for (const metric of metrics) registry.registerMetric(metric);
-  const text = (): Promise<string> => {
-    // All series of a queue show the same moment. Only some queues have series, to keep a scrape small.
-    queues = Iterator.from(sources.node().queues()).take(limits.groupsMax).toArray();
-    return registry.metrics();
+  const text = async (): Promise<string> => {
+    // All series of a queue show the same moment.
+    queues = [...sources.node().queues()];
+    const others = await registry.metrics();
+    return others + (await groupLagText(sources.node().groups(), limits.groupsMax));
   };
   return { text };
 }
@@ -196,7 +198,7 @@ function* perTopic(
   if (others > 0) yield { value: others, labels: { topic: "*" } };
 }
 
-const topicMetrics = (sources: MetricsSources, { topicsMax, groupsMax }: SeriesLimits) => [
+const topicMetrics = (sources: MetricsSources, { topicsMax }: SeriesLimits) => [
   counters("ayder_topic_records_in_total", "Records appended.", () =>
     perTopic(sources, topicsMax, ({ recordsIn }) => recordsIn),
   ),
@@ -208,18 +210,6 @@ const topicMetrics = (sources: MetricsSources, { topicsMax, groupsMax }: SeriesL
   ),
   counters("ayder_topic_out_bytes_total", "Bytes of values sent to readers.", () =>
     perTopic(sources, topicsMax, ({ bytesOut }) => bytesOut),
-  ),
-  gauges(
-    "ayder_group_lag_records",
-    "Records that a group has not committed yet.",
-    function* samples() {
-      let shown = 0;
-      for (const { topic, group, partition, lag } of sources.node().groups()) {
-        shown += 1;
-        if (shown > groupsMax) return;
-        yield { value: lag, labels: { topic, group, partition } };
-      }
-    },
   ),
 ];
 

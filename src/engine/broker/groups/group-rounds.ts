@@ -1,7 +1,6 @@
 // Scans all consumer groups periodically, a batch of them at each timer tick. The leader deletes groups that are no longer
 // used: consumers that take a new group name for each run leave an unused group behind every time. By default it deletes
-// only those whose readers could not tell, and counts the other idle ones. Every node also finds the busiest groups, which
-// get their own metrics.
+// only those whose readers could not tell, and counts the other idle ones.
 
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../../../base/model/group-commands.ts";
@@ -9,7 +8,6 @@ import { REDRIVE_GROUP } from "../../../base/model/queue.ts";
 import { hasName } from "../../../base/model/scopes.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { BusiestGroups } from "./busiest-groups.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { KafkaCoordinator } from "./kafka-coordinator.ts";
 
@@ -26,7 +24,7 @@ interface KeptGroups {
   readonly names: string[];
 }
 
-/** Scans consumer groups in rounds: expires idle groups and finds the busiest ones. */
+/** Scans consumer groups in rounds, and expires idle ones. */
 export class GroupRounds {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
@@ -46,7 +44,6 @@ export class GroupRounds {
   #lastRoundMs = Number.NEGATIVE_INFINITY;
   /** Number of idle consumer groups that expired while this node was the leader, counted per partition. */
   expired = 0;
-  readonly busiest: BusiestGroups;
   /** The current hour by the log's clock, cached at each timer tick so that consume requests need not read the clock. */
   #hour: number;
 
@@ -63,7 +60,6 @@ export class GroupRounds {
     this.#tuning = tuning;
     this.#groupCommits = groupCommits;
     this.#kafka = kafka;
-    this.busiest = new BusiestGroups(tuning.busiestGroupsMax);
     this.#hour = hourOf(replica.time.now());
     this.#idleHoursMax = Math.ceil((idleMsMax ?? tuning.groupIdleMs) / GROUP_HOUR_MS);
     this.#expiresAny = idleMsMax !== undefined;
@@ -82,7 +78,7 @@ export class GroupRounds {
     this.#groupCommits.renew(topicId, partition, group);
   }
 
-  /** Continues the scan for idle and busy consumer groups with the next batch of groups. */
+  /** Continues the scan for idle consumer groups with the next batch of groups. */
   tick(): void {
     const replica = this.#replica;
     const { groupRoundMs, groupsPerCheckMax } = this.#tuning;
@@ -93,7 +89,6 @@ export class GroupRounds {
       const nowMs = replica.clock.monotonicMs();
       if (nowMs - this.#lastRoundMs < groupRoundMs) return;
       this.#lastRoundMs = nowMs;
-      this.busiest.endRound();
       for (const id of this.kept.keys()) if (state.groups.sizeOf(id) === 0) this.kept.delete(id);
       this.#topicIds = Array.from(state.topics(), ({ id }) => id).filter(
         (id) => state.groups.sizeOf(id) > 0,
@@ -152,7 +147,6 @@ export class GroupRounds {
       }
       examined += 1;
       partitions.push(slot.partition);
-      this.busiest.rank(topicId, name, slot);
       if (hasMembers) inUse.push({ name, partition: slot.partition });
       if (slot.hour === 0) unknown.push({ name, partition: slot.partition });
       isIdle &&= slot.hour > 0 && hoursBetween(slot.hour, hour) >= this.#idleHoursMax;

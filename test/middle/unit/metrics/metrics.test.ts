@@ -160,16 +160,26 @@ test("microseconds are exported as seconds", async () => {
   expect(text).toContain("ayder_log_sync_duration_seconds_sum 0.00015");
 });
 
-test("topics and groups beyond the limit are not exported separately", async () => {
+test("topics beyond the limit add up, and groups with less lag lose only their partitions", async () => {
   const topics = ["a", "b", "c", "d"].map((name, id) => ({ id, name }));
-  const groups = ["x", "y", "z"].map((group) => ({ topic: "a", group, partition: 0, lag: 5 }));
+  const groups = Array.from({ length: 5000 }, (_, i) => {
+    const lag = i === 1234 ? 900 : i % 7;
+    const partitions = [0, 1].map((partition) => ({ partition, lag }));
+    return { topic: "a", group: `g${i}`, lag: 2 * lag, partitions };
+  });
 
   const text = await nodeText({ topics: () => topics, groups: () => groups });
 
   expect(text).toContain('ayder_topic_records_in_total{topic="a"} 1');
   expect(text).toContain('ayder_topic_out_bytes_total{topic="*"} 40');
   expect(text).not.toContain('topic="c"');
-  expect(text).not.toContain('group="z"');
+  const lags = text.match(/^ayder_group_lag_records.*/gm);
+  expect(new Set(lags).size).toBe(5001);
+  expect(lags).toContain('ayder_group_lag_records{topic="a",group="g6",partition="*"} 12');
+  expect(lags.filter((line) => !line.includes("*"))).toEqual(
+    [0, 1].map((at) => `ayder_group_lag_records{topic="a",group="g1234",partition="${at}"} 900`),
+  );
+  expect(text.match(/^# \w+ ayder_group_lag_records/gm)).toHaveLength(2);
 });
 
 test("labels are escaped", async () => {

@@ -32,7 +32,13 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
   AyderQuorumLost: [{ ramforge_ha_fresh_quorum: "0" }, { ramforge_ha_fresh_quorum: "1" }],
   AyderFollowerBehind: [{ ayder_ha_peer_lag_entries: "20000" }, { ayder_ha_peer_lag_entries: "9" }],
   AyderDiskFillsUp: [{ ayder_disk_free_bytes: "4e9" }, { ayder_disk_free_bytes: "6e9" }],
-  AyderGroupBehind: [{ ayder_group_lag_records: "200000" }, { ayder_group_lag_records: "1000" }],
+  AyderGroupBehind: [
+    {
+      'ayder_group_lag_records{partition="0"}': "60000",
+      'ayder_group_lag_records{partition="1"}': "60000",
+    },
+    { ayder_group_lag_records: "1000" },
+  ],
   AyderGroupsPileUp: [{ ayder_groups: "450000" }, { ayder_groups: "100" }],
   AyderQueueInTrouble: [{ ayder_queue_trouble: "1" }, { ayder_queue_trouble: "0" }],
   AyderQueueStuck: [{ ayder_queue_stuck_seconds: "400" }, { ayder_queue_stuck_seconds: "60" }],

@@ -93,12 +93,8 @@ test("the difference between two times in hours is correct although their counte
     expect(hoursBetween(hourOf(startMs), hourOf(startMs + hours * HOUR_MS))).toBe(hours);
 });
 
-test("metrics contain only the busiest groups if there are many, and deleted records do not count as lag", () => {
-  const tuning = {
-    ...OPTIONS.tuning,
-    broker: { ...OPTIONS.tuning?.broker, busiestGroupsMax: 3 },
-  };
-  const node = SimNode.ready(simDisk(), { ...OPTIONS, tuning });
+test("metrics have every group at once, and deleted records do not count as lag", () => {
+  const node = SimNode.ready(simDisk(), OPTIONS);
   const topic = node.topic("t");
   for (let i = 0; i < 100; i++) node.produce(topic, `${i}`);
   const commit = (group: string, offset: number) =>
@@ -113,13 +109,11 @@ test("metrics contain only the busiest groups if there are many, and deleted rec
   node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 100 }));
   expect(lags()).toEqual([["production", 0]]);
 
-  for (let i = 0; i < 50; i++) commit(`console-${i}`, 0);
-  for (let i = 1; i < 5; i++) commit("production", i);
-  node.rest();
-  node.rest();
+  node.produce(topic, "unread");
+  for (let i = 0; i < 600; i++) commit(`console-${i}`, 100);
 
-  expect(lags()).toHaveLength(3);
-  expect(lags()[0]).toEqual(["production", 0]);
+  expect(lags()).toHaveLength(601);
+  expect(lags().filter(([, lag]) => lag > 0)).toEqual([["production", 1]]);
 });
 
 test("by default an idle group expires only if no reader could miss it, and a problem names the others", () => {

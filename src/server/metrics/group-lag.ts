@@ -1,0 +1,59 @@
+// The lag of every consumer group. There can be half a million, so it is rendered in steps, apart from the other series.
+
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { Registry } from "prom-client";
+import type { GroupLag } from "../../engine/broker/mod.ts";
+import { gauges, type Sample } from "./series.ts";
+
+const NAME = "ayder_group_lag_records";
+const HELP = "Records that a group has not committed yet.";
+/** The partitions of one step, which takes a few milliseconds. */
+const STEP_PARTITIONS = 2000;
+const HEAD_LINES = /^#.*\n/gm;
+
+const inSum = ({ topic, group, lag }: GroupLag): Sample => ({
+  value: lag,
+  labels: { topic, group, partition: "*" },
+});
+
+const inDetail = ({ topic, group, partitions }: GroupLag): Sample[] =>
+  partitions.map(({ partition, lag }) => ({ value: lag, labels: { topic, group, partition } }));
+
+function textOf(samples: readonly Sample[]): Promise<string> {
+  const registry = new Registry();
+  registry.registerMetric(gauges(NAME, HELP, () => samples));
+  return registry.metrics();
+}
+
+/** Keeps the groups with the most lag that have at most so many partitions together, and returns the others. */
+function removeLesser(groups: GroupLag[], partitionsMax: number): GroupLag[] {
+  groups.sort((one, other) => other.lag - one.lag);
+  let partitions = 0;
+  const end = groups.findIndex((group) => {
+    partitions += group.partitions.length;
+    return partitions > partitionsMax;
+  });
+  return end < 0 ? [] : groups.splice(end);
+}
+
+/** Renders the metric. @param partitionsMax How many series may name a partition. Each other group has its sum. */
+export async function groupLagText(
+  groups: Iterable<GroupLag>,
+  partitionsMax: number,
+): Promise<string> {
+  const leading: GroupLag[] = [];
+  let [sums, partitions] = ["", 0];
+  for (const group of groups) {
+    leading.push(group);
+    partitions += group.partitions.length + 1;
+    if (partitions < STEP_PARTITIONS) continue;
+    partitions = 0;
+    sums += (await textOf(removeLesser(leading, partitionsMax).map(inSum))).replace(HEAD_LINES, "");
+    await nextTurn();
+  }
+  const lesser = removeLesser(leading, partitionsMax).map(inSum);
+  const details = leading.flatMap((group) =>
+    group.partitions.length > 0 ? inDetail(group) : inSum(group),
+  );
+  return `\n${await textOf([...details, ...lesser])}${sums}`;
+}

@@ -14,6 +14,18 @@ const kafka = (...names: readonly string[]): string[] =>
 /** The libraries of each kind of program. Flink and Spark bring Kafka clients of their own. */
 const ARTIFACTS = {
   kafka: kafka("kafka_2.13", "kafka-streams", "connect-runtime", "connect-json"),
+  openapi: ["org.openapitools:openapi-generator-cli:7.14.0"],
+  // What the `pom.xml` of a generated client names.
+  generated: [
+    "com.google.code.findbugs:jsr305:3.0.2",
+    "com.google.code.gson:gson:2.10.1",
+    "com.squareup.okhttp3:logging-interceptor:4.12.0",
+    "io.gsonfire:gson-fire:1.9.0",
+    "jakarta.annotation:jakarta.annotation-api:1.3.5",
+    "jakarta.ws.rs:jakarta.ws.rs-api:2.1.6",
+    "org.apache.commons:commons-lang3:3.17.0",
+    "org.openapitools:jackson-databind-nullable:0.2.6",
+  ],
   mirror: ["org.apache.kafka:connect-mirror:3.9.1"],
   flink: [
     `org.apache.flink:flink-clients:${FLINK}`,

@@ -6,6 +6,7 @@ import { type ConversionConfig, toJsonSchema, toJsonSchemaDefs } from "@valibot/
 import { Elysia } from "elysia";
 import * as v from "valibot";
 import { PACKINGS } from "./body/packed-body.ts";
+import { inDialect } from "./openapi-dialect.ts";
 import { type HeaderDoc, isWrite, type RouteDoc } from "./route.ts";
 import type { ParameterSchema } from "./schemas/check.ts";
 import { BODY_EXAMPLES, ORDER, pathExample } from "./schemas/examples.ts";
@@ -95,24 +96,21 @@ const CONVERSION = {
   overrideRef: ({ referenceId }) => refOf(referenceId),
 } satisfies ConversionConfig;
 
-/** Rewrites the converter's output where it is not valid in OpenAPI 3.0. */
-function inDialect<T extends object>(schemas: T): T {
-  const text = JSON.stringify(schemas, (key, value: unknown) => {
-    if (key === "required" && Array.isArray(value) && value.length === 0) return undefined;
-    if (key === "contentEncoding" && typeof value === "string") return undefined;
-    // `nullable` needs a `type` beside it, so a union states it in its alternatives.
-    const { nullable, anyOf, ...rest } = Object(value) as { nullable?: unknown; anyOf?: object[] };
-    if (nullable !== true || anyOf === undefined) return value;
-    return { ...rest, anyOf: anyOf.map((alternative) => ({ ...alternative, nullable })) };
-  });
-  return JSON.parse(text) as T;
+interface Parameter {
+  readonly name: string;
+  readonly in: string;
+  readonly description: string | undefined;
 }
+
+/** Generated code has a variable `headers` of its own, and gives `Idempotency-Key` the name of `idempotency_key`. */
+const survivesGenerators = ({ name }: Parameter, { query }: RouteDoc): boolean =>
+  name === "Idempotency-Key" ? !(query && "idempotency_key" in query.entries) : name !== "headers";
 
 function parametersOf(
   place: "path" | "query",
   schema: ParameterSchema | undefined,
   route?: RouteDoc,
-): object[] {
+): Parameter[] {
   return Object.entries(schema?.entries ?? {}).map(([name, entry]) => {
     const described =
       (entry as { readonly wrapped?: v.GenericSchema }).wrapped ?? (entry as v.GenericSchema);
@@ -122,22 +120,21 @@ function parametersOf(
       in: place,
       required: place === "path",
       description: v.getDescription(described),
-      schema: spec.schema,
+      schema: inDialect(spec.schema),
       ...(route && { example: pathExample(route, name) ?? spec.example }),
     };
   });
 }
 
-/**
- * A request body of arbitrary bytes. JSON is listed first, so that Swagger UI shows a text field
- * and generated clients send objects as JSON.
- */
-const ANY_BYTES = {
-  "text/plain": { schema: { type: "string" } },
-  "application/octet-stream": { schema: { type: "string", format: "binary" } },
-};
+const BINARY = { schema: { type: "string", format: "binary" } };
 
-const PROTOBUF = { "application/x-protobuf": ANY_BYTES["application/octet-stream"] };
+/**
+ * A request body of arbitrary bytes. JSON is listed first, so that Swagger UI shows a text field and generated clients send
+ * objects as JSON. With `application/octet-stream` beside it, the code of openapi-python-client could send neither.
+ */
+const ANY_BYTES = { "text/plain": { schema: { type: "string" } }, "*/*": BINARY };
+
+const PROTOBUF = { "application/x-protobuf": BINARY };
 
 function requestBodyOf({ id, body }: RouteDoc, schemas: NamedSchemas): object {
   if (body === undefined) return {};
@@ -170,7 +167,6 @@ const CONTENT_ENCODING: HeaderDoc = {
   schema: { type: "string", enum: PACKINGS },
 };
 
-/** Describes a route as an OpenAPI operation: the `detail` object that Elysia's OpenAPI plugin reads. */
 const OTLP_STATUS = {
   description: "The `Status` of OTLP. An exporter repeats the request after 429, 502, 503 and 504.",
   content: {
@@ -185,24 +181,30 @@ const OTLP_STATUS = {
   },
 };
 
+/** Describes a route as an OpenAPI operation: the `detail` object that Elysia's OpenAPI plugin reads. */
 function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknown> {
   const others = Object.entries(route.otherReplies ?? {}).map(([status, schema]) => [
     status,
     replyOf(schemas, schema, "Not available now"),
   ]);
+  const parameters = [
+    ...parametersOf("path", route.params, route),
+    ...parametersOf("query", route.query),
+    // Without a token nothing is decompressed.
+    ...(route.body === undefined || route.access === "open" ? [] : [CONTENT_ENCODING])
+      .concat(route.headers ?? [])
+      .map((header) => ({ ...header, in: "header", required: false })),
+  ];
+  const unlisted = parameters.filter((one) => !survivesGenerators(one, route));
   return {
     operationId: route.id,
     summary: route.summary,
-    description: route.description ?? `${route.summary}.`,
+    description: [
+      route.description ?? `${route.summary}.`,
+      ...unlisted.map((one) => `The ${one.in} parameter \`${one.name}\`: ${one.description}`),
+    ].join("\n\n"),
     tags: [route.tag],
-    parameters: [
-      ...parametersOf("path", route.params, route),
-      ...parametersOf("query", route.query),
-      // Without a token nothing is decompressed.
-      ...(route.body === undefined || route.access === "open" ? [] : [CONTENT_ENCODING])
-        .concat(route.headers ?? [])
-        .map((header) => ({ ...header, in: "header", required: false })),
-    ],
+    parameters: parameters.filter((one) => !unlisted.includes(one)),
     ...requestBodyOf(route, schemas),
     responses: {
       "200": replyOf(schemas, route.reply, "Done", route.otherForms),

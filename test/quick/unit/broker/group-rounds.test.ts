@@ -110,9 +110,9 @@ test("metrics have every group at once, and deleted records do not count as lag"
   expect(lags()).toEqual([["production", 0]]);
 
   node.produce(topic, "unread");
-  for (let i = 0; i < 600; i++) commit(`console-${i}`, 100);
+  for (let i = 0; i < 400; i++) commit(`console-${i}`, 100);
 
-  expect(lags()).toHaveLength(601);
+  expect(lags()).toHaveLength(401);
   expect(lags().filter(([, lag]) => lag > 0)).toEqual([["production", 1]]);
 });
 

@@ -196,16 +196,25 @@ def test_a_consumer_counts_each_record_once_and_buries_a_bad_one(ayder, name, un
     assert ayder.keys.get(f"{name}/sum").json() == 1210
 
 
-@pytest.mark.parametrize(("options", "largest"), [({}, 1000), ({"limit": 100}, 100)])
-def test_a_quick_handler_gets_large_pages_by_default(ayder, name, until, options, largest):
-    ayder.topics.create(name, partitions=1)
-    ayder.produce_many(name, range(5000))
-    sizes = []
+@pytest.mark.parametrize("later", ["quick", "slow", "writing"])
+def test_a_quick_handler_gets_each_record_once_whatever_comes_later(ayder, name, until, later):
+    ayder.topics.create(name, partitions=3)
+    for partition in range(3):
+        ayder.produce_many(name, [Record(i, partition=partition) for i in range(1000)])
+    sizes, seen = [], []
 
-    with ayder.consume(name, "g", lambda page, _: sizes.append(len(page)), **options):
-        until(lambda: sum(sizes) == 5000)
+    def note(page, txn):
+        if len(seen) >= 1500 and later == "slow":
+            time.sleep(0.02)
+        if len(seen) >= 1500 and later == "writing":
+            txn.add(f"{name}/pages", 1)
+        sizes.append(len(page))
+        seen.extend((message.partition, message.offset) for message in page)
 
-    assert (sizes[0], max(sizes)) == (100, largest)
+    with ayder.consume(name, "g", note):
+        until(lambda: len(seen) >= 3000)
+
+    assert (max(sizes), len(seen), len(set(seen))) == (100, 3000, 3000)
 
 
 def test_a_consumer_begins_late_pauses_and_seeks(ayder, name, until):

@@ -1,6 +1,7 @@
 // A consumer commits each page together with what its handler did, or not at all.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { Member } from "../../../../src/client/client/member.ts";
 import { Ayder, type PageHandler } from "../../../../src/client/client/mod.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 
@@ -69,28 +70,40 @@ test("a handler is told when its page is lost, and its work is dropped", async (
   expect(await world.copied()).toEqual(world.once);
 });
 
-test.each([
-  ["is quick", {}, () => undefined, 1000],
-  ["has a limit", { limit: 100 }, () => undefined, 100],
-  ["is slow", {}, () => Bun.sleep(20), 100],
-  ["adds to the transaction", {}, (txn) => txn.produce("out", "x"), 100],
-])("pages for a handler that %s", async (_, options, work, largest) => {
-  await using world = await started();
-  const body = "x\n".repeat(2999);
-  await world.ayder.cluster.text({ path: "/broker/topics/in/produce-ndjson", body });
-  const [sizes, offsets, all] = [[], [], Promise.withResolvers()];
-  const handler = (messages, txn) => {
-    sizes.push(messages.length);
-    if (offsets.push(...messages.map(({ offset }) => offset)) >= 3000) all.resolve();
-    return work(txn);
-  };
+const failsOnce = (state) => {
+  if (state.hasFailed) return;
+  state.hasFailed = true;
+  throw new Error("once");
+};
 
-  const consumer = world.ayder.consume("in", "g", handler, options);
+test.each([
+  ["stays quick", () => undefined],
+  ["becomes slow", () => Bun.sleep(20)],
+  ["begins to add to the transaction", (_, txn) => txn.produce("out", "x")],
+  ["fails once", failsOnce],
+])("a quick handler that %s gets each record once, in pages of 100", async (name, work) => {
+  await using world = await started();
+  const { cluster } = world.ayder;
+  await cluster.text({ path: "/broker/topics/in/produce-ndjson", body: "x\n".repeat(2999) });
+  const [sizes, offsets, all, state] = [[], [], Promise.withResolvers(), {}];
+  const handler = async (messages, txn) => {
+    sizes.push(messages.length);
+    if (messages[0].offset >= 1500) await work(state, txn);
+    if (offsets.push(...messages.map(({ offset }) => offset)) >= 3000) all.resolve();
+  };
+  const commit = spyOn(Member.prototype, "commit");
+
+  const consumer = world.ayder.consume("in", "g", handler, { onError: () => undefined });
   await all.promise;
   await consumer.stop();
 
-  expect([sizes[0], Math.max(...sizes)]).toEqual([100, largest]);
+  expect(Math.max(...sizes)).toBe(100);
   expect(offsets).toEqual([...Array(3000).keys()]);
+  expect(await cluster.json({ path: "/broker/groups/in" })).toMatchObject({
+    groups: [{ committed_offset: 2999 }],
+  });
+  if (name === "stays quick") expect(commit.mock.calls.length).toBeLessThan(sizes.length);
+  commit.mockRestore();
 });
 
 test("a consumer that can never read says so", async () => {

@@ -4,7 +4,7 @@
 //
 // - Work has left so much garbage that it would soon fill the free memory (`relieve`).
 // - The memory gate has no room for a step (`demand`).
-// - The process has grown and this thread is idle, or it has grown much and stays so (`rest`).
+// - The process has grown and this thread is idle, or minutes have passed (`rest`).
 // - So many requests have ended that their objects would make a long pause (`countRequest`).
 
 import { edenGC, fullGC } from "bun:jsc";
@@ -24,9 +24,8 @@ const WORK_PER_PAUSE = 2;
 const IDLE_SHARE_MAX = 0.05;
 const IDLE_MS = 5000;
 const IDLE_GROWTH_BYTES = 8 << 20;
-/** A busy thread collects when the process has been larger by half, and by so many bytes, at so many rests in a row. */
-const BUSY_GROWTH_BYTES = 128 << 20;
-const BUSY_RESTS = 6;
+/** No growth shows that a burst has ended, so every thread also collects this long after it has last rested. */
+const REST_MS_MAX = 300_000;
 /**
  * A collection of young objects pauses for each request that has ended since the last one. The runtime lets them pile up to twice
  * the size of the heap, stored keys and buffers included. A server with an empty heap collects after so many.
@@ -63,12 +62,13 @@ export class Collector {
   #nextDropMs = 0;
   /** It begins at no bytes, so that the first idle moment returns the garbage of the start. */
   #rested = { atMs: 0, busyMs: 0, bytes: 0 };
-  #largeRests = 0;
+  #restDueMs: number;
   #youngRequests = 0;
 
   constructor(limitBytes: number, runtime: Runtime) {
     this.#limitBytes = limitBytes;
     this.#runtime = runtime;
+    this.#restDueMs = runtime.nowMs() + REST_MS_MAX;
   }
 
   /**
@@ -106,11 +106,9 @@ export class Collector {
     const atMs = runtime.nowMs();
     const [busyMs, bytes] = [runtime.busyMs(), runtime.usedBytes()];
     const isIdle = busyMs - last.busyMs < IDLE_SHARE_MAX * (atMs - last.atMs);
-    const isLarge = bytes > last.bytes + Math.max(BUSY_GROWTH_BYTES, last.bytes / 2);
-    this.#largeRests = isLarge ? this.#largeRests + 1 : 0;
-    const isDue = isIdle ? bytes > last.bytes + IDLE_GROWTH_BYTES : this.#largeRests >= BUSY_RESTS;
+    const isDue = (isIdle && bytes > last.bytes + IDLE_GROWTH_BYTES) || atMs >= this.#restDueMs;
     if (isDue) {
-      this.#largeRests = 0;
+      this.#restDueMs = atMs + REST_MS_MAX;
       this.#collect(isIdle);
     }
     this.#rested = {

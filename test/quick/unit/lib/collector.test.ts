@@ -9,10 +9,10 @@ const MIB = 1 << 20;
 
 /** A process whose clock, processor time and MiB of garbage a test sets. */
 function processWith(alive, pauseMs = 0) {
-  const made = { ms: 0, busyMs: 0, garbage: 0, collections: [], drops: [], young: 0 };
+  const made = { ms: 0, busyMs: 0, garbage: 0, collections: [], drops: [], young: 0, held: 0 };
   made.collector = new Collector(512 * MIB, {
     nowMs: () => made.ms,
-    usedBytes: () => (alive + made.garbage) * MIB,
+    usedBytes: () => (alive + made.held + made.garbage) * MIB,
     busyMs: () => made.busyMs,
     collect: () => {
       made.collections.push(made.ms);
@@ -84,19 +84,18 @@ test("a process that has grown collects once when it is idle", () => {
 });
 
 test.each([
-  [300, [40_000]],
-  [100, []],
-])("a thread that stays busy returns a burst of %d MiB at %j", (mib, wanted) => {
+  ["busy", 2500],
+  ["idle", 0],
+])("a %s thread returns a long burst within five minutes of its end", (_, busyMs) => {
   const node = processWith(100);
-  node.ms = 5000;
-  node.collector.rest();
-  node.collections.length = 0;
-  for (node.ms = 10_000; node.ms < 120_000; node.ms += 5000) {
-    if (node.ms === 15_000) node.garbage = mib;
-    node.busyMs += 2500;
+  for (node.ms = 5000; node.ms <= 700_000; node.ms += 5000) {
+    node.busyMs += busyMs;
+    node.held = node.ms < 400_000 ? 250 : 0;
+    if (node.ms === 400_000) node.garbage = 250;
     node.collector.rest();
   }
-  expect(node.collections).toEqual(wanted);
+  expect(node.garbage).toBe(0);
+  expect(node.collections.length).toBeLessThan(4);
 });
 
 test("young objects are collected after a number of requests, however large the heap is", () => {

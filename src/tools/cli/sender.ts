@@ -204,8 +204,10 @@ export class Sender<Sent extends Outgoing> {
       try {
         return void (await write());
       } catch (error) {
-        const { failed, failed_record: at = 0, parameter } = refusalOf(error);
-        if (parameter === "produce.0.records_b64") throw new FatalError("check_failed", OLD_NODE);
+        const { failed, failed_record: at = 0, message } = refusalOf(error);
+        // A node that does not know runs misses their value.
+        if (runs.length > 0 && /^Specify a value/.test(String(message)))
+          throw new FatalError("check_failed", OLD_NODE);
         const records = runs.flat();
         const run = runs[Number((failed as Fields | undefined)?.["produce"])];
         // The refusal of a whole request names no part, and that of a part with one record names no record.

@@ -89,7 +89,7 @@ test("a topic gains partitions, and loses no record for its time or size", async
   const settings = { "message.timestamp.before.max.ms": "600000", "max.message.bytes": "100" };
   await ask("/broker/topics", { name: "strict", partitions: 1, settings });
   const now = Date.now();
-  const times = [...Array.from({ length: 900 }, (_, i) => i), now, now + 1e9];
+  const times = [...Array.from({ length: 900 }, (_, i) => i), now, now + 1e9, 2 ** 48 + now];
   const largest = binary((16 << 20) - 100);
   const file = await fileOf([
     { topic: "strict", partitions: 3 },
@@ -97,14 +97,14 @@ test("a topic gains partitions, and loses no record for its time or size", async
     ...times.map((time) => record("strict", { timestamp_ms: time, value: "x".repeat(101) })),
     record("strict", { timestamp_ms: 1, key_b64: "/w==", value_b64: largest }),
   ]);
-  expect(await reload(file)).toMatchObject({ records: 904 });
+  expect(await reload(file)).toMatchObject({ records: 905 });
   expect(await ask("/broker/topics/strict")).toMatchObject({
     partitions: 3,
     settings: { ...settings, "max.message.bytes": "2147483647" },
   });
   const stored = await exported("strict");
   expect(stored.flatMap((one) => one.event_time_ms ?? [])).toEqual([now]);
-  expect(stored[902].value_b64 === largest).toBe(true);
+  expect(stored[903].value_b64 === largest).toBe(true);
 });
 
 test("a key's value may be too large for a transaction", async () => {

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { type RunningNode, runCommand, startNode } from "../../support/process/node.ts";
 import { startRelay } from "../../support/process/relay.ts";
+import { releaseOf } from "../../support/process/releases.ts";
 
 const directory = temporaryDirectory();
 const dataDir = join(directory.path, "data");
@@ -54,6 +55,21 @@ test.each(["murmur2", "xxhash32"])(
   },
 );
 
+test("the keys of an import follow partitions that are added meanwhile", async () => {
+  await ask("/broker/topics", { name: "growing", partitions: 1 });
+  using relay = startRelay(node.url, async (path) => {
+    if (path.includes("ack=majority"))
+      await ask("/broker/topics", { name: "growing", partitions: 2 });
+  });
+  const file = await fileOf(Array.from({ length: 16_000 }, (_, id) => ({ id })));
+
+  await runCommand(["import", "growing", file, "--key", "id", "--url", relay.url]);
+
+  const { partition_details: details } = await ask("/broker/topics/growing");
+  expect(details[0].next_offset + details[1].next_offset).toBe(16_000);
+  expect(details[1].next_offset).toBeGreaterThan(2000);
+});
+
 test("a restore stores a value that fills a whole body, with its key, header and time", async () => {
   const value = "x".repeat(16 << 20);
   const settings = { "max.message.bytes": "2147483647" };
@@ -101,13 +117,12 @@ test("a restore stores nothing behind the record of another writer", async () =>
   expect(await valuesOf("shared")).toEqual(["{}"]);
 });
 
-test("a node that does not know runs is named as too old", async () => {
-  const refusal = { ok: false, error: "invalid_parameter", parameter: "produce.0.records_b64" };
-  using relay = startRelay(node.url, (path) =>
-    path.includes("ack=majority") ? Response.json(refusal, { status: 400 }) : undefined,
-  );
+const { program, isBuilt } = releaseOf("0.9.0");
 
-  const { err } = await runCommand(["import", "old", await fileOf([{ a: 1 }]), "--url", relay.url]);
+test.if(isBuilt)("a node of 0.9.0 is named as too old", async () => {
+  await using old = await startNode({ program, dataDir: join(directory.path, "old") });
+
+  const { err } = await runCommand(["import", "old", await fileOf([{ a: 1 }]), "--url", old.url]);
 
   expect(err).toContain("The leader runs 0.9.0");
 });

@@ -1,6 +1,8 @@
 // Decides where the import of a file continues, and sends the rest of its rows.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
+import { RUN_RECORDS_MAX } from "../../../base/model/transaction.ts";
+
 import { choosePartition, UNNAMED_PARTITIONER } from "../../../engine/topics/mod.ts";
 import type { Ask } from "../connection.ts";
 import { isLarge, type Outgoing, Sender } from "../sender.ts";
@@ -137,13 +139,13 @@ function placerOf({ topic, partition }: Load): (row: Row, key: Uint8Array | unde
 
 /** Stores the rows after the first `skipped`. */
 export async function storeRows(
-  { ask, name: topic }: Destination,
+  destination: Destination,
   load: Load,
   skipped: number,
 ): Promise<void> {
-  const { rows } = load;
+  const [{ ask, name: topic }, { rows }] = [destination, load];
   const hasher = hasherOf(rows);
-  const partitionOf = placerOf(load);
+  let partitionOf = placerOf(load);
   let seen = 0;
   const progress = (): Progress => ({ ...noProgress(load), stored: seen, ...hasher.digests() });
   const count = (row: Row): void => {
@@ -152,6 +154,9 @@ export async function storeRows(
   };
   const sender = senderOf(ask, load, progress);
   const store = async (row: Row): Promise<void> => {
+    // Keys follow partitions that are added meanwhile, as those of any producer do.
+    if (seen > 0 && seen % RUN_RECORDS_MAX === 0)
+      partitionOf = placerOf({ ...load, topic: (await destination.find()) ?? load.topic });
     const key = row.key === undefined ? undefined : encodeText(row.key);
     const [value, partition, { line }] = [encodeText(row.value), partitionOf(row, key), row];
     const record = {

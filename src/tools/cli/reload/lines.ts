@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { withDueTime } from "../../../base/model/due-time.ts";
 import { type CopiedRecord, parseHeaderList } from "../../../base/model/header-list.ts";
 import { KV_KEY_BYTES_MAX } from "../../../base/model/kv.ts";
+import { EVENT_TIME_MS_MAX } from "../../../base/model/record.ts";
 import {
   isLabel,
   isName,
@@ -117,7 +118,7 @@ function savedOf(text: string, line: number): Saved {
     headers: Number.isSafeInteger(appendedMs) ? withDueTime(parsed, Number(appendedMs)) : parsed,
     value: isNull ? new Uint8Array(0) : (bytesOf("value") ?? bad("value")),
     isNull,
-    eventTimeMs: optional("event_time_ms") ?? optional("timestamp_ms") ?? -1,
+    eventTimeMs: storable(optional("event_time_ms") ?? optional("timestamp_ms") ?? -1),
   };
 }
 
@@ -129,3 +130,6 @@ function objectOf(text: string, line: number): Fields {
   }
   throw new BadInput("is not a JSON object", line);
 }
+
+/** A time that a record cannot hold is dropped, like one that its topic refuses. */
+const storable = (timeMs: number): number => (Math.abs(timeMs) <= EVENT_TIME_MS_MAX ? timeMs : -1);

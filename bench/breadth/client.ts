@@ -1,5 +1,6 @@
 // The jobs that use the JavaScript client, with its defaults. Usage: N=1000 bun client.ts JOB
 
+import assert from "node:assert";
 import { Ayder } from "../../src/client/client/mod.ts";
 
 const COUNT = Number(process.env["N"]);
@@ -44,7 +45,7 @@ const JOBS: Record<string, () => Promise<unknown>> = {
         for (let i = first; i < first + 1000; i++) txn.put(`stock/k${Bun.hash(`${i}`)}`, { i });
       });
   },
-  list: () => Array.fromAsync(ayder.keys.list("stock/")),
+  list: async () => assert.equal((await Array.fromAsync(ayder.keys.list("stock/"))).length, COUNT),
   work: () => untilAll((count) => ayder.work("curl", "workers", () => count(1))),
   single: () => oneByOne((i) => ayder.produce("single", { i })),
   key: () => oneByOne((i) => ayder.keys.put(`one/${i}`, i).then(() => ayder.keys.get(`one/${i}`))),
@@ -60,4 +61,6 @@ const JOBS: Record<string, () => Promise<unknown>> = {
   },
 };
 
-await JOBS[process.argv[2] ?? ""]?.();
+const job = JOBS[process.argv[2] ?? ""];
+assert(job, "No such job");
+await job();

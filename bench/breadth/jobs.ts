@@ -82,7 +82,8 @@ export const JOBS: readonly Job[] = [
   ...against("consume, JavaScript", { "list keys, JavaScript": "$JS list" }),
   ...against("list keys, JavaScript", {
     "list keys, command": lines('"$A" kv list stock --json'),
-    "delete keys by prefix, curl": `while ${CURL} -X DELETE "$AYDER_URL/kv/stock?prefix=k" | grep -q '"truncated":true'; do :; done`,
+    "delete keys by prefix, curl": `while ${CURL} -X DELETE "$AYDER_URL/kv/stock?prefix=k" | grep -q '"truncated":true'; do :; done
+      test -z "$("$A" kv list stock --json)"`,
   }),
   ...against("produce, curl", { "one record at a time": "$JS single" }, 1 / 50),
   ...against(

@@ -11,6 +11,7 @@ import { createTopic, freePort, scratchDirectory, startAyder } from "../load/ser
 import { JOBS } from "./jobs.ts";
 
 const BATCH_LINES = 5000;
+const SETTLE_MS = 2000;
 
 const { values } = parseArgs({
   options: {
@@ -52,6 +53,8 @@ async function costsAt(count: number): Promise<Map<string, Cost>> {
   await writeInputs(directory, count);
   await using node = await startAyder(resolve(values.binary), { RF_KAFKA_ADDR: kafka });
   await createTopic(node.url, { topic: "kcat", token: "dev" });
+  // The work that follows a start must not count for the first job.
+  await Bun.sleep(SETTLE_MS);
   const env = {
     ...process.env,
     A: resolve(values.binary),

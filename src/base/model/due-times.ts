@@ -15,6 +15,8 @@ const DAY_MS = 86_400_000;
 /** A parsed expression takes about 5 KiB. */
 const PARSED_MAX = 500;
 const SYNTAX = { mode: "5-or-6-parts", sloppyRanges: true } as const;
+const FIELDS_RULE =
+  "must be a cron expression with five fields (minute, hour, day, month, weekday), or six with seconds first";
 
 const parsed = new Map<string, Result<After, Refusal>>();
 
@@ -75,10 +77,17 @@ function parse(cron: string, timeZone: string): Result<After, Refusal> {
     return fail(invalidParameter("cron", cron, "must not name a zone (use time_zone)"));
   if (/^\s*@every\b/.test(cron))
     return fail(invalidParameter("cron", cron, "must not be a period (use every_ms)"));
+  // The parser's own messages also name seven fields, which it then refuses.
+  if (!/^\s*@/.test(cron) && ![5, 6].includes(cron.trim().split(/\s+/).length))
+    return fail(invalidParameter("cron", cron, FIELDS_RULE));
   let pattern: CronPattern;
   try {
     pattern = new CronPattern(cron, undefined, SYNTAX);
   } catch (error) {
+    if (/^\s*@/.test(cron))
+      return fail(
+        invalidParameter("cron", cron, "must be a cron expression, or a name like @daily"),
+      );
     const cause = (error as Error).message.replace(/^CronPattern: /, "");
     return fail(invalidParameter("cron", cron, `must be a cron expression (${cause})`));
   }

@@ -1,7 +1,10 @@
 // Numbers, sizes and times as the console shows them.
 
+import { LOCAL } from "./clocks.ts";
+
 const WHOLE = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 const SHORT = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 });
+const TWO_DIGITS = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 2 });
 const THREE_DIGITS = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 });
 
 /** A whole number with separators: 12,345. */
@@ -46,10 +49,15 @@ export function inWords(ms: number): string {
 /** A moment in the browser's time zone: 2026-01-31 14:05:09. */
 export const moment = (timeMs: number): string => new Date(timeMs).toLocaleString("sv-SE");
 
-/** How long ago a moment was, or how far ahead it is. */
+/** A moment with the name of the browser's time zone: 2026-01-31 14:05:09 CET. */
+export const zonedMoment = (timeMs: number): string => LOCAL.named(timeMs - (timeMs % 1000));
+
+/** How long ago a moment was, or how far ahead it is: 119 minutes are "in 2 h", and 90 are "in 1.5 h". */
 export function relative(timeMs: number): string {
   const seconds = Math.round((timeMs - Date.now()) / 1000);
   if (seconds === 0) return "now";
-  const text = duration(1000 * Math.abs(seconds)).replace(/\.\d+/, "");
+  const text = duration(1000 * Math.abs(seconds)).replace(/\d+\.\d+/, (number) =>
+    TWO_DIGITS.format(Number(number)),
+  );
   return seconds < 0 ? `${text} ago` : `in ${text}`;
 }

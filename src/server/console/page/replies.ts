@@ -8,7 +8,7 @@ import type { MessagesReply as Many, MessageReply as One } from "../../http/sche
 import type { ProblemsReply } from "../../http/schemas/monitor.ts";
 import type { JobsReply, QueueReply, QueuesReply } from "../../http/schemas/queues.ts";
 import type { AllGroupsReply, GroupInfo } from "../../http/schemas/replies.ts";
-import type { AllSchedulesReply } from "../../http/schemas/schedules.ts";
+import type { AllSchedulesReply, ScheduleReply } from "../../http/schemas/schedules.ts";
 import type { SqlReply as Rows } from "../../http/schemas/sql.ts";
 
 /** A page of hooks. */
@@ -20,6 +20,8 @@ export type Hook = HookPage["hooks"][number];
 export type SchedulePage = InferOutput<typeof AllSchedulesReply>;
 /** A schedule without its record. */
 export type Schedule = SchedulePage["schedules"][number];
+/** A schedule with its record. */
+export type WholeSchedule = InferOutput<typeof ScheduleReply>;
 
 /** The problems of the cluster. */
 export type ProblemList = InferOutput<typeof ProblemsReply>;

@@ -7,6 +7,7 @@ import { refreshAll } from "../loading.ts";
 import { unmarked, withNames } from "../names.ts";
 import { ask, type Fields, wordsOf } from "../node.ts";
 import { sendOnce } from "../once.ts";
+import { type Labels, refusalOf } from "../refusals.ts";
 import { type Right, type Subject, SubjectContext, useMay } from "../rights.ts";
 import { Command, CopyCurl } from "./curl.tsx";
 import "./double-clicks.ts";
@@ -82,11 +83,13 @@ interface ActionProps {
   readonly warning?:
     | string
     | ((values: Values) => string | undefined | Promise<string | undefined>);
+  /** What a refusal calls the parameters of the call. */
+  readonly labels?: Labels;
 }
 
 /** Makes an action's call unless one is under way. */
 function useRun(
-  { call, send = ask, done }: ActionProps,
+  { call, send = ask, done, labels }: ActionProps,
   failed: (words: string) => void,
   succeeded?: () => void,
 ) {
@@ -104,7 +107,7 @@ function useRun(
       succeeded?.();
     } catch (error) {
       const typed = [values["topic"], values["name"], values["group"]];
-      failed(withNames(wordsOf(error), [...typed, name, group]));
+      failed(withNames(refusalOf(error, labels), [...typed, name, group]));
     }
     running.current = false;
     setBusy(false);
@@ -148,22 +151,30 @@ function useQuestion(props: ActionProps, failed: (words: string) => void, succee
   const [asked, setAsked] = useState<{ warning: string; call: Call; values: Values }>();
   const call = asked === undefined ? props.call : (): Call => asked.call;
   const { isBusy, run } = useRun({ ...props, call }, failed, succeeded);
+  const [isCounting, setCounting] = useState(false);
   const begin = async (values: Values): Promise<void> => {
+    if (isCounting || isBusy) return;
+    setCounting(true);
     try {
-      const warning =
-        typeof props.warning === "function" ? await props.warning(values) : props.warning;
+      const { warning: given } = props;
+      const warning = typeof given === "function" ? await given(values) : given;
       if (warning === undefined) run(values);
       else setAsked({ warning, call: props.call(values), values });
     } catch (error) {
       failed(wordsOf(error));
     }
+    setCounting(false);
   };
   const answer = (isSure: boolean): void => {
     if (isSure) run(asked?.values ?? {});
     setAsked(undefined);
   };
   const question = asked && <Question label={props.label} {...asked} answer={answer} />;
-  return { isBusy, begin: (values: Values): void => void begin(values), question };
+  return {
+    isBusy: isBusy || isCounting,
+    begin: (values: Values): void => void begin(values),
+    question,
+  };
 }
 
 /** A button that makes one call. */

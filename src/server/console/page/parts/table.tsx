@@ -6,8 +6,8 @@ import type { ComponentChildren, VNode } from "preact";
 export interface Column<Row> {
   readonly label: string;
   readonly cell: (row: Row) => ComponentChildren;
-  /** `number`: aligned right. `wide`: takes the spare width, and cuts its text. `actions`: buttons at the end, without a visible label. */
-  readonly kind?: "number" | "wide" | "actions";
+  /** `number`: aligned right. `wide`: takes the spare width, and cuts its text. `line`: has a line of its own in a stacked table. `actions`: buttons at the end, without a visible label. */
+  readonly kind?: "number" | "wide" | "line" | "actions";
   /** Left out in a narrow window. */
   readonly isMinor?: boolean;
 }

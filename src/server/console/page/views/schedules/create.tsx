@@ -4,11 +4,12 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { durationMs } from "../../../../../base/lib/duration.ts";
 import type { Call } from "../../../../../client/client/mod.ts";
-import { moment } from "../../format.ts";
+import { zonedMoment } from "../../format.ts";
 import { named } from "../../names.ts";
 import { path, withJson } from "../../node.ts";
 import { FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
+import type { Labels } from "../../refusals.ts";
 import type { Schedule } from "../../replies.ts";
 
 /** The path of a schedule. */
@@ -32,9 +33,18 @@ function createCall(values: Values): Call {
 
 function created({ name, changed, next_ms: [next] }: Schedule & { changed: boolean }): string {
   if (!changed) return `The schedule ${named(name)} exists already, and stays as it is`;
-  return `Created the schedule ${named(name)}${next === undefined ? "" : `, first due ${moment(next)}`}`;
+  return `Created the schedule ${named(name)}${next === undefined ? "" : `, first due ${zonedMoment(next)}`}`;
 }
 
+const LABELS: Labels = {
+  topic: "The topic",
+  name: "The name",
+  cron: "The expression",
+  time_zone: "The time zone",
+  every_ms: "The period",
+  at_ms: "The time",
+  key: "The key",
+};
 const KINDS = { cron: "by a cron expression", every: "with a period", at: "once" };
 const MISSED = { last: "fire the last due time", all: "fire all due times" };
 
@@ -82,6 +92,7 @@ export const NewSchedule = ({ topic }: { readonly topic?: string | undefined }):
     needs="write"
     isPrimary={topic === undefined}
     call={createCall}
+    labels={LABELS}
     done={created}
   >
     <Field label="Topic" name="topic" value={topic} isRequired />

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { type Address, go, href } from "../../address.ts";
-import { counted, inWords, moment, relative } from "../../format.ts";
+import { counted, inWords, relative, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { named, withNames } from "../../names.ts";
 import { isAddressable, path, type Query, queryOf, withJson } from "../../node.ts";
@@ -13,13 +13,16 @@ import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { Words } from "../../parts/words.tsx";
 import type { Schedule, SchedulePage } from "../../replies.ts";
 import { NewSchedule, schedulePath } from "./create.tsx";
+import { Detail } from "./detail.tsx";
+import { keepRun, RunNote, runOf } from "./runs.tsx";
+import "../queues/queues.css";
 import "./schedules.css";
 
 const PAGE_SCHEDULES = 50;
 
 function whenOf(row: Schedule): string {
   const { cron, time_zone: zone = "UTC", every_ms: everyMs, until_ms: untilMs } = row;
-  const end = untilMs === undefined ? "" : ` until ${moment(untilMs)}`;
+  const end = untilMs === undefined ? "" : ` until ${zonedMoment(untilMs)}`;
   if (cron !== undefined) return `${cron} (${zone})${end}`;
   return everyMs === undefined ? "once" : `every ${inWords(everyMs)}${end}`;
 }
@@ -28,19 +31,56 @@ const Time = ({ all }: { readonly all: readonly number[] }): VNode =>
   all[0] === undefined ? (
     <span class="quiet">never</span>
   ) : (
-    <span title={all.map(moment).join("\n")}>{relative(all[0])}</span>
+    <span title={all.map(zonedMoment).join("\n")}>{relative(all[0])}</span>
   );
 
 function nextOf({ next_ms: next, refused, paused }: Schedule): VNode {
   if (paused) return <Badge tone="warn">paused</Badge>;
-  return refused === undefined ? <Time all={next} /> : <Badge tone="bad">refused</Badge>;
+  if (refused !== undefined) return <Badge tone="bad">refused</Badge>;
+  return (
+    <>
+      <Time all={next} />
+      {next[0] !== undefined && <small class="quiet">{zonedMoment(next[0])}</small>}
+    </>
+  );
 }
 
-const refusalOf = ({ topic, refused, refused_message: why }: Schedule): VNode | undefined =>
-  refused === undefined ? undefined : <Words>{withNames(`${why} (${refused})`, [topic])}</Words>;
+/** The last firing, or the last run by hand. */
+function lastOf(row: Schedule): VNode {
+  const lastMs = Math.max(row.last_ms ?? -1, runOf(row)?.timeMs ?? -1);
+  return <Time all={lastMs < 0 ? [] : [lastMs]} />;
+}
+
+const idOf = ({ topic, name }: Schedule): string => `${topic}/${name}`;
+const isReachable = ({ topic, name }: Schedule): boolean => [topic, name].every(isAddressable);
+
+/** What stands below a row. */
+function belowOf(row: Schedule, isOpen: boolean): VNode | undefined {
+  const { topic, refused, refused_message: why } = row;
+  const run = runOf(row);
+  if (refused === undefined && run === undefined && !isOpen) return undefined;
+  return (
+    <>
+      {refused !== undefined && (
+        <p>
+          <Words>{withNames(`${why} (${refused})`, [topic])}</Words>
+        </p>
+      )}
+      {run && <RunNote topic={topic} {...run} />}
+      {isOpen && isReachable(row) && <Detail {...row} />}
+    </>
+  );
+}
 
 /** A timer that has fired keeps no record that could be written again. */
-function Buttons({ topic, name, next_ms: [next], at_ms: atMs, paused }: Schedule): VNode {
+function Buttons(row: Schedule): VNode {
+  const {
+    topic,
+    name,
+    next_ms: [next],
+    at_ms: atMs,
+    paused,
+  } = row;
   const [target, words] = [schedulePath(topic, name), `schedule ${named(name)}`];
   const right = { needs: "write", on: { name: topic } } as const;
   return (
@@ -50,7 +90,10 @@ function Buttons({ topic, name, next_ms: [next], at_ms: atMs, paused }: Schedule
           label="Run now"
           {...right}
           call={() => ({ method: "POST", path: `${target}/run` })}
-          done={({ partition, offset }) => `Wrote offset ${offset} of partition ${partition}`}
+          done={(record) => {
+            keepRun(row, record);
+            return `Wrote offset ${record.offset} of partition ${record.partition}`;
+          }}
         />
       )}
       {next !== undefined && (
@@ -94,27 +137,26 @@ const TOPIC: Column<Schedule> = {
   ),
 };
 
-const columnsOf = (hasTopics: boolean): readonly Column<Schedule>[] => [
-  { label: "Name", kind: "wide", cell: ({ name }) => <span title={name}>{name}</span> },
+const columnsOf = (
+  hasTopics: boolean,
+  opener: (row: Schedule) => VNode,
+): readonly Column<Schedule>[] => [
+  { label: "Name", kind: "wide", cell: opener },
   ...(hasTopics ? [TOPIC] : []),
-  { label: "When", isMinor: true, cell: whenOf },
+  { label: "When", kind: "line", cell: whenOf },
   { label: "Next", cell: nextOf },
-  {
-    label: "Last",
-    isMinor: hasTopics,
-    cell: ({ last_ms: last }) => <Time all={last === null ? [] : [last]} />,
-  },
+  { label: "Last", isMinor: hasTopics, cell: lastOf },
   {
     label: "Actions",
     kind: "actions",
-    cell: (row) => [row.topic, row.name].every(isAddressable) && <Buttons {...row} />,
+    cell: (row) => isReachable(row) && <Buttons {...row} />,
   },
 ];
 
 /** The list. @param topic Without one, the schedules of all topics. */
 export function Schedules({
   topic,
-  query: { prefix, after },
+  query: { prefix, after, schedule: opened },
 }: {
   readonly topic?: string;
   readonly query: Address["query"];
@@ -124,6 +166,15 @@ export function Schedules({
   const call = { path: list + queryOf({ prefix, after, limit: PAGE_SCHEDULES }) };
   const [place, tab] = isAll ? [["schedules"]] : [["topics", topic], "schedules"];
   const link = (query?: Query): string => href(place, { tab, prefix, ...query });
+  const opener = (row: Schedule): VNode => (
+    <a
+      href={link({ after, schedule: idOf(row) === opened ? undefined : idOf(row) })}
+      title={row.name}
+      aria-expanded={idOf(row) === opened}
+    >
+      {row.name}
+    </a>
+  );
   const nightly = { cron: "0 2 * * *", value: "run" };
   const example = withJson(schedulePath(topic ?? "orders", "nightly"), nightly, "PUT");
   const actions = (
@@ -152,9 +203,9 @@ export function Schedules({
               <Table
                 label="Schedules"
                 rows={schedules}
-                keyOf={(one) => `${one.topic}/${one.name}`}
-                columns={columnsOf(isAll)}
-                detail={refusalOf}
+                keyOf={idOf}
+                columns={columnsOf(isAll, opener)}
+                detail={(row) => belowOf(row, idOf(row) === opened)}
               />
               <Pager
                 note={`${counted(total, "schedule")} in ${isAll ? "all" : "this topic"}`}

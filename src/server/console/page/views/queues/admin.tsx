@@ -10,7 +10,9 @@ import { Action, FormButton } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
 import { bytesOf, Preview } from "../../parts/value.tsx";
+import { useMay } from "../../rights.ts";
 import { groupPath } from "../groups/reset.tsx";
+import { jobsIn } from "./counts.ts";
 
 /** The most jobs that one redrive or one discard takes. */
 export const JOBS_MAX = 10_000;
@@ -39,6 +41,7 @@ async function discardAll(call: Call): Promise<Fields> {
   return sum;
 }
 
+const STAY = "The messages stay in their topic.";
 const TOLD = "A worker learns it when it next extends the lease";
 
 /** What a discard does to the jobs in each of its states. */
@@ -48,6 +51,18 @@ const FATES = {
   dead: "discarded, and can never be retried",
   unsettled: `discarded or cancelled, and will not run again. ${TOLD}`,
 } as const;
+
+/** The states of the lists that each state of a discard covers. */
+const COVERED = {
+  waiting: ["ready", "delayed"],
+  leased: ["leased"],
+  dead: ["dead"],
+  unsettled: ["ready", "delayed", "leased"],
+} as const;
+
+/** Whether the token covers a queue's dead letters, as it must to retry or discard dead jobs. */
+export const useMayTakeDead = ({ dead_letter: letters }: Fields): boolean =>
+  useMay("write", { name: letters ?? undefined });
 
 /** Discards or cancels one job, or the jobs of a key, after a question. */
 export function Discard({
@@ -60,17 +75,20 @@ export function Discard({
   readonly which:
     | { readonly key: string }
     | { readonly partition: number; readonly offset: number };
-}): VNode {
+}): VNode | null {
+  const mayTakeDead = useMayTakeDead(queue);
+  if (shown === "dead" && !mayTakeDead) return null;
   const state = shown === "leased" || shown === "dead" ? shown : "waiting";
-  const jobs =
+  const warning =
     "key" in which
-      ? `All ${state} jobs with the key ${named(which.key)} are`
-      : `The ${state} job ${which.partition}:${which.offset} is`;
+      ? async (): Promise<string> =>
+          `All ${state} jobs with the key ${named(which.key)} are ${FATES[state]}. That is now ${await jobsIn(queue, COVERED[state], which.key)}. ${STAY}`
+      : `The ${state} job ${which.partition}:${which.offset} is ${FATES[state]}. ${STAY}`;
   return (
     <Action
       label={`${state === "leased" ? "Cancel" : "Discard"} ${"key" in which ? "key" : "job"}`}
       needs="write"
-      warning={`${jobs} ${FATES[state]}. The messages stay in their topic.`}
+      warning={warning}
       call={() => adminCall(queue, "discard", { state, ...which, limit: JOBS_MAX })}
       send={discardAll}
       done={(reply) =>
@@ -86,22 +104,26 @@ const EMPTIED = {
   dead: "dead jobs",
 } as const;
 
-const EmptyQueue = ({ queue }: { readonly queue: Fields }): VNode => (
-  <FormButton
-    opener="Empty queue"
-    label="Discard all"
-    needs="write"
-    warning={(values) => {
-      const state = values["state"] as keyof typeof EMPTIED;
-      return `All ${EMPTIED[state]} of ${named(queue.group)} are ${FATES[state]}. The messages stay in their topic.`;
-    }}
-    call={({ state }) => adminCall(queue, "discard", { state, all: true, limit: JOBS_MAX })}
-    send={discardAll}
-    done={discarded}
-  >
-    <Field label="Which jobs" name="state" value="waiting" options={EMPTIED} />
-  </FormButton>
-);
+function EmptyQueue({ queue }: { readonly queue: Fields }): VNode {
+  const { dead, ...living } = EMPTIED;
+  const options = useMayTakeDead(queue) ? { ...living, dead } : living;
+  return (
+    <FormButton
+      opener="Empty queue"
+      label="Discard all"
+      needs="write"
+      warning={async (values) => {
+        const state = values["state"] as keyof typeof EMPTIED;
+        return `All ${EMPTIED[state]} of ${named(queue.group)} are ${FATES[state]}. That is now ${await jobsIn(queue, COVERED[state])}. ${STAY}`;
+      }}
+      call={({ state }) => adminCall(queue, "discard", { state, all: true, limit: JOBS_MAX })}
+      send={discardAll}
+      done={discarded}
+    >
+      <Field label="Which jobs" name="state" value="waiting" options={options} />
+    </FormButton>
+  );
+}
 
 const PauseKey = ({ queue }: { readonly queue: Fields }): VNode => (
   <FormButton

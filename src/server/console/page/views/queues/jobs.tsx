@@ -4,7 +4,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type { Call } from "../../../../../client/client/mod.ts";
 import { type Address, go, href } from "../../address.ts";
-import { counted, moment, relative, whole } from "../../format.ts";
+import { counted, relative, whole, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { named } from "../../names.ts";
 import { type Fields, path, queryOf, withJson } from "../../node.ts";
@@ -16,7 +16,8 @@ import { bytesOf, Preview, textOf, ValueView } from "../../parts/value.tsx";
 import type { Job, JobPage, QueueInfo } from "../../replies.ts";
 import { useMay } from "../../rights.ts";
 import { groupPath } from "../groups/reset.tsx";
-import { Discard, JOBS_MAX } from "./admin.tsx";
+import { Discard, JOBS_MAX, useMayTakeDead } from "./admin.tsx";
+import { jobsIn } from "./counts.ts";
 
 const PAGE_JOBS = 50;
 
@@ -56,7 +57,7 @@ const idOf = ({ partition, offset, letter }: Job): string =>
 /** How long ago a moment was, or how far ahead it is. */
 export const timeOf = (timeMs: number | null | undefined): VNode =>
   typeof timeMs === "number" ? (
-    <time title={moment(timeMs)}>{relative(timeMs)}</time>
+    <time title={zonedMoment(timeMs)}>{relative(timeMs)}</time>
   ) : (
     <span class="quiet">–</span>
   );
@@ -114,8 +115,9 @@ function Detail({
       keyBytes && <Preview bytes={keyBytes} />
     ),
     Attempts: `${job.attempts} of ${queue.max_attempts}`,
-    [state === "dead" ? "Died" : "Written"]: job.timestamp_ms !== null && moment(job.timestamp_ms),
-    [job.reason ? "Due" : "Lease ends"]: job.until_ms !== undefined && moment(job.until_ms),
+    [state === "dead" ? "Died" : "Written"]:
+      job.timestamp_ms !== null && zonedMoment(job.timestamp_ms),
+    [job.reason ? "Due" : "Lease ends"]: job.until_ms !== undefined && zonedMoment(job.until_ms),
     Message: link(queue.topic, job),
     "Dead letter": job.letter && link(topic, job.letter),
   };
@@ -252,8 +254,7 @@ function Retry({
   Parameters<typeof Action>[0],
   "needs" | "done"
 >): VNode | null {
-  const mayWrite = useMay("write", { name: queue.dead_letter ?? undefined });
-  return mayWrite ? <Action {...props} needs="write" done={retried} /> : null;
+  return useMayTakeDead(queue) ? <Action {...props} needs="write" done={retried} /> : null;
 }
 
 const RetryAll = ({
@@ -267,7 +268,9 @@ const RetryAll = ({
     queue={queue}
     label={only === undefined ? "Retry all" : "Retry key"}
     isPrimary
-    warning={`Workers get the dead jobs of ${only === undefined ? named(queue.group) : `the key ${named(only)}`} again, up to ${whole(JOBS_MAX)} at a time. Each starts at its first attempt.`}
+    warning={async () =>
+      `Workers get the dead jobs of ${only === undefined ? named(queue.group) : `the key ${named(only)}`} again, up to ${whole(JOBS_MAX)} at a time. That is now ${await jobsIn(queue, ["dead"], only)}. Each starts at its first attempt.`
+    }
     call={() => withJson(`${groupPath(queue)}/redrive`, { key: only, limit: JOBS_MAX })}
   />
 );

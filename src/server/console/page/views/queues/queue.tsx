@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { setOfQueue } from "../../../../../client/client/board/mod.ts";
 import { type Address, go, href } from "../../address.ts";
-import { counted, moment, size, whole } from "../../format.ts";
+import { counted, size, whole, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { named } from "../../names.ts";
 import { Action } from "../../parts/action.tsx";
@@ -17,15 +17,27 @@ import { Activity } from "./activity.tsx";
 import { Jobs, STATES, type State } from "./jobs.tsx";
 import "./queues.css";
 import { QueueAdmin } from "./admin.tsx";
-import { Settings } from "./settings.tsx";
+import { jobsIn } from "./counts.ts";
+import { Settings, setServedBy } from "./settings.tsx";
 import { stateOf, troubleOf, useStuck } from "./state.tsx";
 
-const DeleteQueue = (name: GroupName): VNode => (
+async function deletionOf(queue: QueueInfo): Promise<string> {
+  const set = setServedBy(queue);
+  const jobs = await jobsIn(queue, Object.keys(STATES) as State[]);
+  return [
+    `The queue ${named(queue.group)} forgets which jobs are done, and its dead jobs can no longer be retried.`,
+    `It has ${jobs}.`,
+    ...(set === undefined ? [] : [`The tasks ${named(set)} leave the page Tasks.`]),
+    `The topic ${named(queue.topic)} keeps its messages.`,
+  ].join(" ");
+}
+
+const DeleteQueue = (queue: QueueInfo): VNode => (
   <Action
     label="Delete queue"
     needs="admin"
-    warning={`The queue ${named(name.group)} forgets which jobs are done, and its dead jobs can no longer be retried. The topic ${named(name.topic)} keeps its messages.`}
-    call={() => ({ method: "DELETE", path: groupPath(name) })}
+    warning={() => deletionOf(queue)}
+    call={() => ({ method: "DELETE", path: groupPath(queue) })}
     done={() => {
       go(["queues"]);
       return "The queue is deleted";
@@ -89,7 +101,7 @@ export function Queue({
         [topic, href(["queues"], { topic })],
       ]}
       note={note}
-      actions={data && <DeleteQueue {...name} />}
+      actions={data && !isGroup && <DeleteQueue {...data} />}
     >
       <Shown of={isGroup ? {} : loaded}>
         {(queue) => (
@@ -137,7 +149,7 @@ function Retained({ queue }: { readonly queue: QueueInfo }): VNode | null {
     <p class="notice warn">
       This queue keeps about {size(bytes)} on the disk beyond the retention, {size(job.bytes)} of it
       behind job {job.partition}:{job.offset}, which is {job.state}
-      {job.until_ms !== undefined && ` until ${moment(job.until_ms)}`}.{" "}
+      {job.until_ms !== undefined && ` until ${zonedMoment(job.until_ms)}`}.{" "}
       <a href={`${ROOT}/docs/guides/queues#retention-delete-finished-jobs`}>What to do</a>
     </p>
   );

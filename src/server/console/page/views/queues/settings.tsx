@@ -1,43 +1,67 @@
 // Creates a work queue, and changes the settings of one.
 
-import type { VNode } from "preact";
+import { type ComponentProps, createContext, type VNode } from "preact";
+import { useContext, useRef, useState } from "preact/hooks";
+import { setOfQueue } from "../../../../../client/client/board/mod.ts";
 import type { Call } from "../../../../../client/client/mod.ts";
 import { go } from "../../address.ts";
+import { counted } from "../../format.ts";
 import { named } from "../../names.ts";
-import { type Fields, withJson } from "../../node.ts";
+import { ask, type Fields, queryOf } from "../../node.ts";
 import { Form, FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
+import type { QueueInfo, QueuePage } from "../../replies.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
+import { DEFAULTS, LABELS, lettersOf, setCall, textsOf } from "./setting-texts.ts";
 
-function millisecondsOf(seconds: string): number {
-  if (!(Number(seconds) >= 0)) throw new Error(`${seconds} is not a number of seconds`);
-  return Math.round(1000 * Number(seconds));
+/** The texts of a form: those of the queue, and over them those that the user has edited. */
+interface Draft {
+  readonly stored: Values;
+  readonly edits: Values;
+  readonly setEdits: (change: (edits: Values) => Values) => void;
 }
 
-/** An empty time limit or rate removes it. */
-function limitsOf({ timeout, max, per }: Values): object {
-  if (max && !per) throw new Error("A rate needs its period");
-  return {
-    ...(timeout !== undefined && { timeout_ms: timeout ? millisecondsOf(timeout) : null }),
-    ...(max !== undefined && {
-      rate: max ? { max: Number(max), per_ms: millisecondsOf(per ?? "") } : null,
-    }),
-  };
+const DraftContext = createContext<Draft>({ stored: {}, edits: {}, setEdits: () => undefined });
+
+function useDraft(stored: Values): Draft {
+  const [edits, setEdits] = useState<Values>({});
+  return { stored, edits, setEdits };
+}
+
+/** A field that follows the queue until it is edited. */
+function Setting(props: ComponentProps<typeof Field>): VNode {
+  const { stored, edits, setEdits } = useContext(DraftContext);
+  const { name } = props;
+  const followed = useRef(stored[name]);
+  if (!(name in edits)) followed.current = stored[name];
+  return (
+    <Field
+      key={followed.current}
+      {...props}
+      value={edits[name] ?? stored[name]}
+      onChange={(text) => setEdits((others) => ({ ...others, [name]: text }))}
+    />
+  );
+}
+
+/** The set whose tasks a queue hands out, if any. */
+export function setServedBy(queue: QueueInfo): string | undefined {
+  const set = setOfQueue(queue);
+  return queue.dead_letter === `${set}.dead` ? set : undefined;
 }
 
 /** What these settings would cost a queue. */
-function lossesOf(
-  queue: Fields,
-  { letters = "", retain, coalesce, header }: Values,
-): string | undefined {
-  const [before, after] = [queue.dead_letter, letters.trim()];
+function lossesOf(queue: QueueInfo, values: Values): string | undefined {
+  const { copies, retain, coalesce, header } = values;
+  const before = queue.dead_letter;
+  const after = copies === undefined ? before : lettersOf(queue.topic, values);
   const losses = [
     before !== null &&
       after !== before &&
-      `The dead jobs in ${named(before)} can no longer be retried.`,
+      `The dead jobs in ${named(before)} can no longer be retried. The queue has ${counted(queue.dead, "dead job")}.`,
     before !== null &&
-      after === "" &&
+      after === null &&
       `Jobs that are given up are then kept only while their records are in ${named(queue.topic)}.`,
     !queue.coalesce &&
       coalesce === "true" &&
@@ -53,174 +77,194 @@ function lossesOf(
   return losses.filter(Boolean).join(" ") || undefined;
 }
 
-/** Other empty fields are left to the node, which keeps their values or takes its defaults. */
-function setCall(queue: GroupName & Fields, values: Values): Call {
-  const { lease, attempts, backoff, retain, order, from, coalesce, header, leased } = values;
-  const letters = values["letters"]?.trim() || null;
-  const body = {
-    mode: "queue",
-    ...(lease && { lease_ms: millisecondsOf(lease) }),
-    ...(attempts && { max_attempts: Number(attempts) }),
-    ...(backoff && { backoff_ms: backoff.match(/[^\s,]+/g)?.map(millisecondsOf) }),
-    // Turning these off is a choice that the node remembers, so they are sent only if they were edited.
-    ...(letters !== (queue.dead_letter ?? null) && { dead_letter: letters }),
-    ...(retain && retain !== String(queue.retain) && { retain: retain === "true" }),
-    ...limitsOf(values),
-    coalesce: coalesce === "true",
-    // A form without the field must leave the setting as it is.
-    ...(header !== undefined && { coalesce_header: header.trim() || null }),
-    max_leased: leased ? Number(leased) : null,
-    order,
-    from,
-  };
-  return withJson(groupPath(queue), body, "PUT");
-}
-
-const SettingFields = ({ queue }: { readonly queue?: Fields }): VNode => (
+const FailureFields = ({ texts }: { readonly texts: Values }): VNode => (
   <>
-    <Field
-      label="Lease in seconds"
-      name="lease"
-      value={queue && queue.lease_ms / 1000}
-      placeholder="30"
-      hint="The time that a worker has for a job."
-    />
-    <Field
+    <Setting
       label="Attempts"
       name="attempts"
       type="number"
-      value={queue?.max_attempts}
-      placeholder="5"
+      placeholder={DEFAULTS.attempts}
       hint="After that many, a job is given up."
     />
-    <Field
+    <Setting
       label="Backoff in seconds"
       name="backoff"
-      value={queue?.backoff_ms.map((ms: number) => ms / 1000).join(", ")}
-      placeholder="1, 10, 60"
+      placeholder={DEFAULTS.backoff}
       hint="The pauses between attempts. The last one repeats."
     />
-    <Field
-      label="Dead-letter topic"
-      name="letters"
-      value={queue?.dead_letter ?? ""}
-      placeholder={queue ? "none" : "the topic's name with .dead"}
-      hint="Gets copies of the jobs that are given up, and is created if necessary. Without it, the queue keeps them while their records exist."
+    <Setting
+      label="Dead jobs"
+      name="copies"
+      options={{ true: "are copied to a topic", false: "stay in the queue" }}
+      hint="The queue itself keeps them only while their records exist."
     />
-    <Field
-      label="Jobs at a time"
-      name="leased"
-      type="number"
-      value={queue?.max_leased ?? ""}
-      placeholder="unlimited"
-      hint="The most that all workers together have."
-    />
-    {queue?.order !== "none" && (
-      <>
-        <Field
-          label="Coalescing"
-          name="coalesce"
-          value={String(queue?.coalesce ?? false)}
-          options={{ false: "every job runs", true: "the newest due job of a key runs" }}
-          hint="Only for a queue that runs one job of a key at a time."
-        />
-        <Field
-          label="Merge by header"
-          name="header"
-          value={queue?.coalesce_header ?? ""}
-          placeholder="none"
-          hint="Only jobs whose key begins with this header's value and a slash are merged."
-        />
-      </>
+    {texts["copies"] === "true" && (
+      <Setting
+        label="Dead-letter topic"
+        name="letters"
+        placeholder="the topic's name with .dead"
+        hint="It is created if necessary."
+      />
     )}
   </>
 );
 
-/** The settings of a queue as a form. */
-export const Settings = ({ queue }: { readonly queue: Fields }): VNode => (
-  <Card title="Settings" call={{ path: groupPath(queue) }}>
-    <p class="quiet">
-      {queue.order === "key"
-        ? "A job waits for the earlier jobs with its key."
-        : "Jobs do not wait for each other."}{" "}
-      That is fixed when a queue is created.
-    </p>
-    <Form
-      label="Save settings"
-      needs="admin"
-      warning={(values) => lossesOf(queue, values)}
-      call={(values) => setCall(queue, values)}
-      done={() => "The settings are saved"}
-    >
-      <SettingFields queue={queue} />
-      <Field
-        label="Time limit in seconds"
-        name="timeout"
-        value={queue.timeout_ms ? queue.timeout_ms / 1000 : ""}
-        placeholder="none"
-        hint="Ends an attempt, however often its lease is extended."
+/** The fields of a new queue and of an existing one, without those that would have no effect. */
+function SettingFields({ isOfSet = false }: { readonly isOfSet?: boolean }): VNode {
+  const { stored, edits } = useContext(DraftContext);
+  const texts = { ...stored, ...edits };
+  const isByKey = texts["order"] === "key";
+  return (
+    <>
+      <Setting
+        label="Lease in seconds"
+        name="lease"
+        placeholder={DEFAULTS.lease}
+        hint="The time that a worker has for a job."
       />
-      <Field
-        label="Rate in jobs"
-        name="max"
+      {!isOfSet && <FailureFields texts={texts} />}
+      <Setting
+        label="Jobs at a time"
+        name="leased"
         type="number"
-        value={queue.rate?.max}
         placeholder="unlimited"
-        hint="The most that all workers together get in a period."
+        hint="The most that all workers together have."
       />
-      <Field
-        label="Period in seconds"
-        name="per"
-        value={(queue.rate?.per_ms ?? 1000) / 1000}
-        hint="The time in which the rate is counted."
-      />
-      <Field
-        label="Unfinished jobs"
-        hint="What the retention of the topic does with them."
-        name="retain"
-        value={String(queue.retain)}
-        options={{ false: "may be deleted", true: "are kept" }}
-      />
-    </Form>
-  </Card>
-);
+      {isByKey && (
+        <Setting
+          label="Coalescing"
+          name="coalesce"
+          options={{ false: "every job runs", true: "the newest due job of a key runs" }}
+        />
+      )}
+      {isByKey && texts["coalesce"] === "true" && (
+        <Setting
+          label="Merge by header"
+          name="header"
+          placeholder="none"
+          hint="Only jobs whose key begins with this header's value and a slash are merged."
+        />
+      )}
+    </>
+  );
+}
+
+/** The settings of a queue as a form. */
+export function Settings({ queue }: { readonly queue: QueueInfo }): VNode {
+  const draft = useDraft(textsOf(queue));
+  const { stored, edits, setEdits } = draft;
+  const isOfSet = setServedBy(queue) !== undefined;
+  return (
+    <Card title="Settings" call={{ path: groupPath(queue) }}>
+      <p class="quiet">
+        {queue.order === "key"
+          ? "A job waits for the earlier jobs with its key."
+          : "Jobs do not wait for each other."}{" "}
+        That is fixed when a queue is created.
+        {isOfSet && " The definition of each task sets its attempts and its backoff."}
+      </p>
+      <DraftContext value={draft}>
+        <Form
+          label="Save settings"
+          needs="admin"
+          labels={LABELS}
+          warning={(values) => lossesOf(queue, values)}
+          call={(values) => setCall(queue, values, edits)}
+          done={() => {
+            setEdits((now) => editsSince(edits, now));
+            return "The settings are saved";
+          }}
+        >
+          <SettingFields isOfSet={isOfSet} />
+          <Setting
+            label="Time limit in seconds"
+            name="timeout"
+            placeholder="none"
+            hint="Ends an attempt, however often its lease is extended."
+          />
+          <Setting
+            label="Rate in jobs"
+            name="max"
+            type="number"
+            placeholder="unlimited"
+            hint="The most that all workers together get in a period."
+          />
+          {(edits["max"] ?? stored["max"]) && (
+            <Setting
+              label="Period in seconds"
+              name="per"
+              placeholder={DEFAULTS.per}
+              hint="The time in which the rate is counted."
+            />
+          )}
+          <Setting
+            label="Unfinished jobs"
+            hint="What the retention of the topic does with them."
+            name="retain"
+            options={{ false: "may be deleted", true: "are kept" }}
+          />
+        </Form>
+      </DraftContext>
+    </Card>
+  );
+}
+
+/** What the user has typed while a request was under way. */
+const editsSince = (sent: Values, now: Values): Values =>
+  Object.fromEntries(Object.entries(now).filter(([name, text]) => text !== sent[name]));
+
+const NEW_TEXTS: Values = { copies: "true", coalesce: "false", order: "none", from: "earliest" };
 
 const nameOf = ({ topic = "", group = "" }: Values): GroupName => ({ topic, group });
 
+/** The same call would change a queue that exists. */
+async function create(call: Call, values: Values): Promise<Fields> {
+  const { topic, group } = nameOf(values);
+  const { queues }: QueuePage = await ask({ path: `/broker/queues${queryOf({ topic, group })}` });
+  if (queues.length > 0)
+    throw new Error(`The topic ${named(topic)} already has a queue named ${named(group)}`);
+  return ask(call);
+}
+
 /** The button that creates a queue. */
-export const NewQueue = (): VNode => (
-  <FormButton
-    opener="New queue"
-    label="Create queue"
-    needs="admin"
-    isPrimary
-    call={(values) => setCall(nameOf(values), values)}
-    done={(reply, values) => {
-      go(["queues", nameOf(values).topic, nameOf(values).group]);
-      return reply.created
-        ? "The queue is created"
-        : "The queue existed already, and has these settings now";
-    }}
-  >
-    <Field
-      label="Topic"
-      name="topic"
-      isRequired
-      hint="An existing topic, whose messages are the jobs."
-    />
-    <Field label="Name" name="group" isRequired />
-    <SettingFields />
-    <Field
-      label="Order"
-      name="order"
-      value="none"
-      options={{ none: "any order", key: "one job of a key at a time" }}
-    />
-    <Field
-      label="Begins with"
-      name="from"
-      value="earliest"
-      options={{ earliest: "the first message", latest: "the next new message" }}
-    />
-  </FormButton>
-);
+export function NewQueue(): VNode {
+  const draft = useDraft(NEW_TEXTS);
+  return (
+    <DraftContext value={draft}>
+      <FormButton
+        opener="New queue"
+        label="Create queue"
+        needs="admin"
+        isPrimary
+        labels={LABELS}
+        call={(values) => setCall(nameOf(values), values, draft.edits)}
+        send={create}
+        done={(reply, values) => {
+          go(["queues", nameOf(values).topic, nameOf(values).group]);
+          return reply.created
+            ? "The queue is created"
+            : "The queue existed already, and has these settings now";
+        }}
+      >
+        <Setting
+          label="Topic"
+          name="topic"
+          isRequired
+          hint="An existing topic, whose messages are the jobs."
+        />
+        <Setting label="Name" name="group" isRequired />
+        <Setting
+          label="Order"
+          name="order"
+          options={{ none: "any order", key: "one job of a key at a time" }}
+        />
+        <Setting
+          label="Begins with"
+          name="from"
+          options={{ earliest: "the first message", latest: "the next new message" }}
+        />
+        <SettingFields />
+      </FormButton>
+    </DraftContext>
+  );
+}

@@ -27,8 +27,15 @@ export function sendText(set: string, { priority, name, id, args, headers, delay
       path: `/broker/topics/${topic}/produce-batch`,
       body: { records: [{ ...parts, value, delay_ms: delayMs }] },
     },
-    async send(ayder: Client): Promise<SendAddress & { readonly handle: string }> {
-      const { partition, offset } = await ayder.produce(topic, value, { ...parts, delayMs });
+    async send(
+      ayder: Client,
+      idempotencyKey?: string,
+    ): Promise<SendAddress & { readonly handle: string }> {
+      const { partition, offset } = await ayder.produce(topic, value, {
+        ...parts,
+        delayMs,
+        idempotencyKey,
+      });
       const place = { priority, partition, offset, name, id };
       return { ...place, handle: `${set}/${stemOf(place)}${offset}` };
     },

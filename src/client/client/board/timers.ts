@@ -11,6 +11,8 @@ export interface ListedTimer extends Pick<SendAddress, "priority" | "name" | "id
   readonly schedule: string;
   readonly args: string;
   readonly cron: string | undefined;
+  /** The zone of `cron`. */
+  readonly timeZone: string | undefined;
   readonly everyMs: number | undefined;
   /** Undefined once it has ended. */
   readonly dueMs: number | undefined;
@@ -23,6 +25,7 @@ interface WireSchedule {
   readonly value?: string | null;
   readonly headers?: Readonly<Record<string, string>>;
   readonly cron?: string;
+  readonly time_zone?: string;
   readonly every_ms?: number;
   readonly next_ms: readonly number[];
   readonly paused?: boolean;
@@ -37,6 +40,7 @@ function timerOf(priority: SendAddress["priority"], wire: WireSchedule): ListedT
     schedule: wire.name,
     args: wire.value ?? "",
     cron: wire.cron,
+    timeZone: wire.time_zone,
     everyMs: wire.every_ms,
     dueMs: wire.next_ms[0],
     isPaused: wire.paused === true,

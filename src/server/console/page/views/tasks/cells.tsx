@@ -28,6 +28,10 @@ export const WAITS: Readonly<Record<string, string>> = {
   key: "Behind a send with its id",
 };
 
+/** What the state `ended` means, and how to learn more. */
+export const ENDED =
+  "A task shows “succeeded” only while its result is kept: define it with resultTtlMs (result_ttl in Python). Otherwise it shows “ended”, like one that was merged, cancelled or dropped.";
+
 /** The colour of a state. */
 export const toneOf = (state: string): Tone | undefined => TONES[state];
 

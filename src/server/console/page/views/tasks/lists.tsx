@@ -23,7 +23,7 @@ import { Card, Empty, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { Preview } from "../../parts/value.tsx";
 import { timeOf } from "../queues/jobs.tsx";
-import { encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
+import { ENDED, encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
 import { joined, reachOf, useSearch } from "./searching.ts";
 import { TaskActions } from "./verbs.tsx";
 
@@ -83,7 +83,11 @@ function Paged<T>({
           : `so far. The search has stopped after ${reachOf(found)}.`;
         return (
           <>
-            {items.length > 0 && <Table label={`${noun}s`} rows={items} {...table} />}
+            {items.length > 0 && (
+              <div class="sends">
+                <Table label={`${noun}s`} rows={items} {...table} />
+              </div>
+            )}
             {items.length === 0 && !isShort && <Empty title={none} />}
             {(items.length > 0 || isShort || after) && (
               <Pager
@@ -125,7 +129,6 @@ const sendColumns = (isDead: boolean): Column<ListedTask | ListedTimer>[] => [
   {
     label: isDead ? "Arguments and error" : "Arguments",
     kind: "wide",
-    isMinor: !isDead,
     cell: (task) => (
       <>
         <Preview bytes={encoded(task.args)} />
@@ -182,6 +185,7 @@ export function TaskList(props: ListProps): VNode {
   const [{ tab, filter }, { set }] = [props, props.summary];
   return (
     <Card title={TITLES[tab]} call={{ path: searchPath(set, tab, filter) }} isFlush>
+      {tab === "finished" && <p class="quiet outcomes">{ENDED}</p>}
       <Paged<ListedTask>
         {...props}
         noun={`${tab === "scheduled" ? "delayed" : tab} task`}
@@ -228,9 +232,17 @@ export function TimerList(props: ListProps): VNode {
     ...sendColumns(false),
     {
       label: "Fires",
-      isMinor: true,
-      cell: ({ cron, everyMs }) =>
-        cron ? <code>{cron}</code> : everyMs ? `every ${inWords(everyMs)}` : "once",
+      kind: "line",
+      cell: ({ cron, timeZone, everyMs }) =>
+        cron ? (
+          <>
+            <code>{cron}</code> ({timeZone})
+          </>
+        ) : everyMs ? (
+          `every ${inWords(everyMs)}`
+        ) : (
+          "once"
+        ),
     },
     {
       label: "Next",

@@ -12,13 +12,14 @@ import {
 } from "../../../../../client/client/board/mod.ts";
 import { href } from "../../address.ts";
 import { indented, isJson } from "../../exact-json.ts";
-import { moment, relative } from "../../format.ts";
+import { relative, zonedMoment } from "../../format.ts";
 import { ayder, codeOf, withJson } from "../../node.ts";
+import { KEY_HEADER } from "../../once.ts";
 import { FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card, Page, Shown } from "../../parts/layout.tsx";
 import { ValueView } from "../../parts/value.tsx";
-import { encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
+import { ENDED, encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
 import { reachOf, useSearch } from "./searching.ts";
 import { Discard, TaskActions } from "./verbs.tsx";
 
@@ -46,7 +47,7 @@ function Copy({ set, task }: Props): VNode {
         const { path, body } = copyOf(values).call;
         return withJson(path, body);
       }}
-      send={(_, values) => copyOf(values).send(ayder)}
+      send={({ headers }, values) => copyOf(values).send(ayder, headers?.[KEY_HEADER])}
       done={(sent: TaskRef) => {
         location.hash = taskHref(set, sent);
         return "The copy is sent";
@@ -74,7 +75,8 @@ function Json({ title, text }: { readonly title: string; readonly text: string }
 
 function Details({ set, task }: Props): VNode {
   const { name, id, cause, priority, partition, offset, later, state } = task;
-  const when = (timeMs: number | undefined) => timeMs && `${moment(timeMs)}, ${relative(timeMs)}`;
+  const when = (timeMs: number | undefined) =>
+    timeMs && `${zonedMoment(timeMs)}, ${relative(timeMs)}`;
   const details: [string, ComponentChildren][] = Object.entries({
     Id: id,
     Priority: priority,
@@ -122,10 +124,7 @@ function errorTitleOf({ state }: TaskDetail): string {
 function noteOf({ state, isPartial }: TaskDetail): string | false {
   if (isPartial) return "This token may not read the set's results or dead tasks.";
   if (state === "cancelling") return "Its worker learns it when it next extends the lease.";
-  return (
-    state === "ended" &&
-    "No outcome is stored. It may have succeeded, or been merged, cancelled or dropped."
-  );
+  return state === "ended" && `No outcome is stored. ${ENDED}`;
 }
 
 /** The view of one task. */

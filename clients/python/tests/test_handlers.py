@@ -196,25 +196,16 @@ def test_a_consumer_counts_each_record_once_and_buries_a_bad_one(ayder, name, un
     assert ayder.keys.get(f"{name}/sum").json() == 1210
 
 
-@pytest.mark.parametrize("later", ["quick", "slow", "writing"])
-def test_a_quick_handler_gets_each_record_once_whatever_comes_later(ayder, name, until, later):
-    ayder.topics.create(name, partitions=3)
-    for partition in range(3):
-        ayder.produce_many(name, [Record(i, partition=partition) for i in range(1000)])
-    sizes, seen = [], []
+@pytest.mark.parametrize(("options", "size"), [({}, 400), ({"timeout": 60}, 100)])
+def test_a_time_limit_keeps_the_default_page_small(ayder, name, until, options, size):
+    ayder.topics.create(name, partitions=1)
+    ayder.produce_many(name, range(800))
+    sizes = []
 
-    def note(page, txn):
-        if len(seen) >= 1500 and later == "slow":
-            time.sleep(0.02)
-        if len(seen) >= 1500 and later == "writing":
-            txn.add(f"{name}/pages", 1)
-        sizes.append(len(page))
-        seen.extend((message.partition, message.offset) for message in page)
+    with ayder.consume(name, "g", lambda page, _: sizes.append(len(page)), **options):
+        until(lambda: sum(sizes) == 800)
 
-    with ayder.consume(name, "g", note):
-        until(lambda: len(seen) >= 3000)
-
-    assert (max(sizes), len(seen), len(set(seen))) == (100, 3000, 3000)
+    assert set(sizes) == {size}
 
 
 def test_a_consumer_begins_late_pauses_and_seeks(ayder, name, until):

@@ -7,7 +7,7 @@ import type { Position } from "./groups.ts";
 import { Member, type Page } from "./member.ts";
 import { Message } from "./messages.ts";
 import { checkMs, checkStop, optionCheck, type StopOptions } from "./options.ts";
-import { backoffMs, type Part, pagesOf, Suspects, without } from "./suspects.ts";
+import { backoffMs, type Part, Suspects, without } from "./suspects.ts";
 import type { Span, Tracing } from "./tracing.ts";
 import { Transaction } from "./transaction.ts";
 import { after, afterUnless, onAbort, orAbort, pause } from "./waiting.ts";
@@ -33,7 +33,7 @@ export interface BadRecord {
 
 /** How a consumer reads. */
 export interface ConsumeOptions {
-  /** The most messages of one page. Default: 100. A quick handler that adds nothing to `txn` then has ten pages read and committed together. */
+  /** The most messages of one page. Default: 400, or 100 with `timeoutMs`. */
   readonly limit?: number | undefined;
   /** After so long without a sign of life, other members get its partitions. Use the same in all members. Default: 10,000. */
   readonly sessionMs?: number | undefined;
@@ -73,10 +73,10 @@ const WAIT_MS = 20_000;
 /** The length of a poll while a seek waits for its partition. */
 const SEEK_WAIT_MS = 100;
 const SESSION_MS = 10_000;
-const LIMIT = 100;
-/** Requests are most of the cost of a handler that takes less than this for a message, so its pages are read ahead. */
-const QUICK_MS = 0.1;
-const AHEAD_LIMIT = 1000;
+/** Requests are most of the cost of small pages. A page of this size still fits a transaction with two writes for each message. */
+const LIMIT = 400;
+/** A time limit is meant for a certain amount of work. */
+const TIMED_LIMIT = 100;
 const ATTEMPTS = 5;
 /** A page that was halved doubles again after so many commits. */
 const REGROW_COMMITS = 64;
@@ -93,6 +93,7 @@ export class Consumer {
   readonly #handler: PageHandler;
   readonly #options: ConsumeOptions;
   readonly #attemptsMax: number;
+  readonly #limitMax: number;
   readonly #suspects = new Suspects();
   readonly #paused = new Set<number>();
   readonly #seeks = new Set<Seek>();
@@ -105,10 +106,6 @@ export class Consumer {
   #from: Position | undefined;
   #limit: number;
   #commits = 0;
-  /** Whether the last page was quick, left nothing to store, and had the default limit. */
-  #readsAhead = false;
-  /** The offsets of such pages, until they are committed together. */
-  #owed: Part["commit"] | undefined;
   /** Failures in a row that are no record's fault, and how many of them no outage explains. */
   #failures = 0;
   #setbacks = 0;
@@ -136,7 +133,8 @@ export class Consumer {
     this.#options = options;
     this.#attemptsMax = maxAttempts;
     this.#from = from === "earliest" ? undefined : from;
-    this.#limit = options.limit ?? LIMIT;
+    this.#limitMax = options.limit ?? (options.timeoutMs === undefined ? LIMIT : TIMED_LIMIT);
+    this.#limit = this.#limitMax;
     this.done = this.#run();
   }
 
@@ -218,7 +216,7 @@ export class Consumer {
       );
       const { skipDeleted = false } = this.#options;
       return await this.#member.fetch(
-        this.#readsAhead ? AHEAD_LIMIT : this.#limit,
+        this.#limit,
         this.#unwanted(),
         Math.ceil(waitMs),
         signal,
@@ -250,8 +248,7 @@ export class Consumer {
         const part = without(whole, this.#unwanted());
         // A page without messages can have offsets, of records that no reader gets.
         if (Object.keys(part.commit).length === 0) continue;
-        const goesOn = await this.#processInPages(part, lost.signal);
-        if (!(await this.#commitOwed()) || !goesOn || this.#stopping.signal.aborted) return;
+        if (!(await this.#process(part, lost.signal)) || this.#stopping.signal.aborted) return;
       }
     } finally {
       over.abort();
@@ -259,51 +256,19 @@ export class Consumer {
     }
   }
 
-  /** Processes what was read ahead for as long as that pays. False: the rest must be read again. */
-  async #processInPages(part: Part, lost: AbortSignal): Promise<boolean> {
-    for (const [at, page] of pagesOf(part, this.#options.limit ?? LIMIT).entries()) {
-      const isHeld = without(page, this.#unwanted()).messages.length < page.messages.length;
-      if (at > 0 && (!this.#readsAhead || isHeld || this.#stopping.signal.aborted)) return false;
-      if (!(await this.#process(page, lost))) return false;
-    }
-    return true;
-  }
-
-  async #commitOwed(): Promise<boolean> {
-    if (this.#owed === undefined) return true;
-    const [part, { signal }] = [{ messages: [], commit: this.#owed }, this.#abandoning];
-    this.#owed = undefined;
-    try {
-      await this.#member.commit(new Transaction(), part, signal);
-    } catch (error) {
-      return !signal.aborted && this.#setBack(error);
-    }
-    this.#passed(part);
-    return true;
-  }
-
-  /** Hands a part to the handler, and commits it or owes that. False: the rest of the page must be read again. */
+  /** Hands a part to the handler, and commits it. False: the rest of the page must be read again. */
   async #process(part: Part, lost: AbortSignal): Promise<boolean> {
     const { topic, group } = this.#member;
     const page = part.messages.map((wire) => new Message(wire));
     const span = page.length > 0 ? this.#tracing?.consuming(topic, group, page) : undefined;
     const txn = new Transaction(this.#tracing?.stamp(span));
-    const startMs = performance.now();
     const failure = await this.#handle(page, txn, lost, span);
-    const isQuick = performance.now() - startMs < QUICK_MS * page.length;
     span?.end(failure);
-    const { isBare } = txn;
-    const isPlain = failure === undefined && isBare && !lost.aborted;
-    this.#readsAhead = isPlain && isQuick && this.#options.limit === undefined;
-    if (this.#readsAhead) {
-      this.#owed = { ...this.#owed, ...part.commit };
-      return true;
-    }
-    if (!(await this.#commitOwed())) return false;
     const { signal } = this.#abandoning;
     if (signal.aborted) return false;
     if (lost.aborted) return this.#setBack(lost.reason, true);
     if (failure !== undefined) return this.#blame(part, failure.error);
+    const { isBare } = txn;
     try {
       await this.#member.commit(txn, part, signal);
     } catch (error) {
@@ -352,7 +317,7 @@ export class Consumer {
     this.#suspects.passed(part);
     [this.#failures, this.#setbacks] = [0, 0];
     if (++this.#commits % REGROW_COMMITS === 0)
-      this.#limit = Math.min(2 * this.#limit, this.#options.limit ?? LIMIT);
+      this.#limit = Math.min(2 * this.#limit, this.#limitMax);
   }
 
   /** Holds back the partitions of a part that has failed, and gives up a record that has failed too often. */
@@ -364,7 +329,7 @@ export class Consumer {
       return true;
     }
     // One record was too large, not the page.
-    if (isRefusalOfSize(error)) this.#limit = this.#options.limit ?? LIMIT;
+    if (isRefusalOfSize(error)) this.#limit = this.#limitMax;
     const bad = { message: new Message(wire), attempt, outcome: "held" } as const;
     if (attempt < this.#attemptsMax) {
       this.#report(error, bad);

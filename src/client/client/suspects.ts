@@ -85,15 +85,3 @@ export function without(part: Part, partitions: ReadonlySet<number>): Part {
   const messages = part.messages.filter(({ partition }) => !partitions.has(partition));
   return { messages, commit: Object.fromEntries(kept) };
 }
-
-/** Cuts a part into pages of at most `limit` messages. The last one has all offsets, also those of records that no reader gets. */
-export function pagesOf(part: Part, limit: number): Part[] {
-  const pages: Part[] = [];
-  let rest = part.messages;
-  for (; rest.length > limit; rest = rest.slice(limit)) {
-    const [messages, commit] = [rest.slice(0, limit), {} as Record<string, number>];
-    for (const { partition, offset } of messages) commit[partition] = offset;
-    pages.push({ messages, commit });
-  }
-  return [...pages, { messages: rest, commit: part.commit }];
-}

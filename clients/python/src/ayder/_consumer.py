@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 from time import monotonic
 from typing import TypedDict
@@ -27,10 +27,10 @@ from ._waiting import Event
 
 WAIT_SECONDS = 20
 SEEK_WAIT_SECONDS = 0.1
-LIMIT = 100
-# Requests are most of the cost of a handler that takes less for a message, so pages are read ahead.
-QUICK_SECONDS = 0.0001
-AHEAD_LIMIT = 1000
+# Requests are most of the cost of small pages. This many still fit a transaction with two writes
+# for each message. A time limit is meant for a certain amount of work, so it keeps pages small.
+LIMIT = 400
+TIMED_LIMIT = 100
 # A page that was halved doubles again after so many commits.
 REGROW_COMMITS = 64
 # A refused commit is normal once, as when a topic is created anew, but not so often in a row.
@@ -73,14 +73,6 @@ class Part:
             {at: offset for at, offset in self.offsets.items() if int(at) not in partitions},
         )
 
-    def pages(self, limit: int) -> Iterator[Part]:
-        """The last page has all offsets, also those of records that no reader gets."""
-        rest = self.records
-        while len(rest) > limit:
-            records, rest = rest[:limit], rest[limit:]
-            yield Part(records, {str(one["partition"]): one["offset"] for one in records})
-        yield Part(rest, self.offsets)
-
 
 @dataclass
 class Suspicion:
@@ -114,12 +106,8 @@ class Consuming(Service):
         self._topic, self._group = topic, group
         self._member = Member(cluster, topic, group, seconds_of(options.get("session", 10)))
         self._start = wire_position(options.get("start", "earliest"))
-        self._limit = self._limit_max = options.get("limit", LIMIT)
-        self._has_default_limit = "limit" not in options
-        # Whether the last page was quick, left nothing to store, and had the default limit.
-        self._reads_ahead = False
-        # The offsets of such pages, until they are committed together.
-        self._owed: dict[str, int] = {}
+        limit = LIMIT if options.get("timeout") is None else TIMED_LIMIT
+        self._limit = self._limit_max = options.get("limit", limit)
         timeout = options.get("timeout")
         self._timeout = None if timeout is None else seconds_of(timeout)
         self._skips_deleted = options.get("skip_deleted", False)
@@ -203,10 +191,7 @@ class Consuming(Service):
                 [SEEK_WAIT_SECONDS if self._seeks else WAIT_SECONDS, *self._held_back().values()]
             )
             return await self._member.fetch(
-                AHEAD_LIMIT if self._reads_ahead else self._limit,
-                self._unwanted(),
-                wait,
-                self._skips_deleted,
+                self._limit, self._unwanted(), wait, self._skips_deleted
             )
         except AyderError as error:
             if not is_transient(error):
@@ -236,10 +221,9 @@ class Consuming(Service):
             for whole in self._split(Part(page["messages"], page["commit"])):
                 # A page without messages can have offsets, of records that no reader gets.
                 part = whole.without(self._unwanted())
-                goes_on = not part.offsets or await self._process_in_pages(part, lost)
-                if not await self._commit_owed() or not goes_on:
+                if part.offsets and (not await self._process(part, lost) or lost.is_set()):
                     return
-                if lost.is_set() or self._stopping.is_set():
+                if self._stopping.is_set():
                     return
         finally:
             keeping.cancel()
@@ -254,43 +238,13 @@ class Consuming(Service):
                 parts[at] = Part(half, {str(at): half[-1]["offset"]})
         return [page.without(set(parts)), *parts.values()]
 
-    async def _process_in_pages(self, part: Part, lost: threading.Event) -> bool:
-        """Processes what was read ahead while that pays. False: the rest must be read again."""
-        for at, page in enumerate(part.pages(self._limit_max)):
-            is_held = len(page.without(self._unwanted()).records) < len(page.records)
-            if at > 0 and (not self._reads_ahead or is_held or self._stopping.is_set()):
-                return False
-            if not await self._process(page, lost):
-                return False
-        return True
-
-    async def _commit_owed(self) -> bool:
-        part, self._owed = Part([], self._owed), {}
-        if not part.offsets:
-            return True
-        try:
-            await self._member.commit(Transaction(), part.offsets)
-        except AyderError as error:
-            return self._set_back(error)
-        self._passed(part)
-        return True
-
     async def _process(self, part: Part, lost: threading.Event) -> bool:
-        """Hands a part to the handler and commits it or owes that. False: read it again."""
+        """Hands a part to the handler and commits it. False: the page must be read again."""
         txn = Transaction(self._tracing, self._cluster.encoder)
-        start = monotonic()
         failure = await self._handle(part, txn, lost) if part.records else None
-        is_quick = monotonic() - start < QUICK_SECONDS * len(part.records)
         if (fatal := fatal_of(failure)) is not None:
             self._fail(fatal)
         if self._is_abandoned or fatal is not None:
-            return False
-        is_plain = failure is None and not txn._parts() and not lost.is_set()
-        self._reads_ahead = is_plain and is_quick and self._has_default_limit
-        if self._reads_ahead:
-            self._owed |= part.offsets
-            return True
-        if not await self._commit_owed():
             return False
         is_late = isinstance(failure, AyderError) and failure.code == "handler_timeout"
         if lost.is_set() and not is_late:

@@ -1,7 +1,6 @@
 // A consumer commits each page together with what its handler did, or not at all.
 
-import { expect, spyOn, test } from "bun:test";
-import { Member } from "../../../../src/client/client/member.ts";
+import { expect, test } from "bun:test";
 import { Ayder, type PageHandler } from "../../../../src/client/client/mod.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 
@@ -70,40 +69,26 @@ test("a handler is told when its page is lost, and its work is dropped", async (
   expect(await world.copied()).toEqual(world.once);
 });
 
-const failsOnce = (state) => {
-  if (state.hasFailed) return;
-  state.hasFailed = true;
-  throw new Error("once");
-};
-
 test.each([
-  ["stays quick", () => undefined],
-  ["becomes slow", () => Bun.sleep(20)],
-  ["begins to add to the transaction", (_, txn) => txn.produce("out", "x")],
-  ["fails once", failsOnce],
-])("a quick handler that %s gets each record once, in pages of 100", async (name, work) => {
+  [{}, 400],
+  [{ timeoutMs: 60_000 }, 100],
+  [{ limit: 200 }, 200],
+])("with %j a page has %d records, and two writes for each fit", async (options, size) => {
   await using world = await started();
-  const { cluster } = world.ayder;
-  await cluster.text({ path: "/broker/topics/in/produce-ndjson", body: "x\n".repeat(2999) });
-  const [sizes, offsets, all, state] = [[], [], Promise.withResolvers(), {}];
-  const handler = async (messages, txn) => {
+  const body = "x\n".repeat(799);
+  await world.ayder.cluster.text({ path: "/broker/topics/in/produce-ndjson", body });
+  const [sizes, all] = [[], Promise.withResolvers()];
+  const handler = (messages, txn) => {
+    for (const _ of messages) txn.produce("out", "a").produce("out", "b");
     sizes.push(messages.length);
-    if (messages[0].offset >= 1500) await work(state, txn);
-    if (offsets.push(...messages.map(({ offset }) => offset)) >= 3000) all.resolve();
+    if (messages.at(-1).offset === 799) all.resolve();
   };
-  const commit = spyOn(Member.prototype, "commit");
 
-  const consumer = world.ayder.consume("in", "g", handler, { onError: () => undefined });
+  const consumer = world.ayder.consume("in", "g", handler, options);
   await all.promise;
   await consumer.stop();
 
-  expect(Math.max(...sizes)).toBe(100);
-  expect(offsets).toEqual([...Array(3000).keys()]);
-  expect(await cluster.json({ path: "/broker/groups/in" })).toMatchObject({
-    groups: [{ committed_offset: 2999 }],
-  });
-  if (name === "stays quick") expect(commit.mock.calls.length).toBeLessThan(sizes.length);
-  commit.mockRestore();
+  expect(sizes).toEqual(Array(800 / size).fill(size));
 });
 
 test("a consumer that can never read says so", async () => {

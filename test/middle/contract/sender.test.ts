@@ -55,6 +55,15 @@ test.each(["murmur2", "xxhash32"])(
   },
 );
 
+test("rows without keys spread evenly", async () => {
+  const file = await fileOf(Array.from({ length: 40_000 }, (_, id) => ({ id })));
+
+  await runCommand(["import", "even", file, "--url", node.url]);
+
+  const { partition_details: details } = await ask("/broker/topics/even");
+  for (const { next_offset: rows } of details) expect(rows).toBeWithin(4900, 5200);
+});
+
 test("the keys of an import follow partitions that are added meanwhile", async () => {
   await ask("/broker/topics", { name: "growing", partitions: 1 });
   using relay = startRelay(node.url, async (path) => {

@@ -124,10 +124,13 @@ export const forgetRows = ({ ask }: Destination, load: Load): Promise<void> =>
   senderOf(ask, load, () => noProgress(load)).transact();
 
 /** Returns a function that chooses the partition of each next row. */
-function placerOf({ topic, partition }: Load): (row: Row, key: Uint8Array | undefined) => number {
-  const { partitions, partitioner = UNNAMED_PARTITIONER } = topic;
-  let [rows, chars, turn] = [0, 0, Math.floor(Math.random() * partitions)];
+function placerOf(
+  partition: number | undefined,
+  shape: () => Topic,
+): (row: Row, key: Uint8Array | undefined) => number {
+  let [rows, chars, turn] = [0, 0, Math.floor(Math.random() * shape().partitions)];
   return (row, key) => {
+    const { partitions, partitioner = UNNAMED_PARTITIONER } = shape();
     const rowChars = row.value.length + (row.key?.length ?? 0);
     if (rows === TURN_ROWS_MAX || chars + rowChars > TURN_CHARS_MAX)
       [rows, chars, turn] = [0, 0, (turn + 1) % partitions];
@@ -145,7 +148,8 @@ export async function storeRows(
 ): Promise<void> {
   const [{ ask, name: topic }, { rows }] = [destination, load];
   const hasher = hasherOf(rows);
-  let partitionOf = placerOf(load);
+  let shape = load.topic;
+  const partitionOf = placerOf(load.partition, () => shape);
   let seen = 0;
   const progress = (): Progress => ({ ...noProgress(load), stored: seen, ...hasher.digests() });
   const count = (row: Row): void => {
@@ -155,8 +159,7 @@ export async function storeRows(
   const sender = senderOf(ask, load, progress);
   const store = async (row: Row): Promise<void> => {
     // Keys follow partitions that are added meanwhile, as those of any producer do.
-    if (seen > 0 && seen % RUN_RECORDS_MAX === 0)
-      partitionOf = placerOf({ ...load, topic: (await destination.find()) ?? load.topic });
+    if (seen > 0 && seen % RUN_RECORDS_MAX === 0) shape = (await destination.find()) ?? shape;
     const key = row.key === undefined ? undefined : encodeText(row.key);
     const [value, partition, { line }] = [encodeText(row.value), partitionOf(row, key), row];
     const record = {

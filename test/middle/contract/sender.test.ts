@@ -70,13 +70,13 @@ test("the keys of an import follow partitions that are added meanwhile", async (
     if (path.includes("ack=majority"))
       await ask("/broker/topics", { name: "growing", partitions: 2 });
   });
-  const file = await fileOf(Array.from({ length: 16_000 }, (_, id) => ({ id })));
+  const file = await fileOf(Array.from({ length: 25_000 }, (_, id) => ({ id })));
 
   await runCommand(["import", "growing", file, "--key", "id", "--url", relay.url]);
 
   const { partition_details: details } = await ask("/broker/topics/growing");
-  expect(details[0].next_offset + details[1].next_offset).toBe(16_000);
-  expect(details[1].next_offset).toBeGreaterThan(2000);
+  expect(details[0].next_offset + details[1].next_offset).toBe(25_000);
+  expect(details[1].next_offset).toBeGreaterThan(4000);
 });
 
 test("a restore stores a value that fills a whole body, with its key, header and time", async () => {

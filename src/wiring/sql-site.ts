@@ -1,6 +1,6 @@
 // Tells the query processes where SQL finds its library and its disk space.
 
-import { join } from "node:path";
+import { resolve } from "node:path";
 import { findDuckDb, landlockVersion } from "../adapters/io/mod.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
@@ -11,7 +11,8 @@ const LANDLOCK_NETWORK_VERSION = 4;
 
 /** The place for SQL in a locked data directory. */
 export function sqlSiteOf(dataDir: string, node: () => Node, logger: Logger): SqlSite {
-  const directory = join(dataDir, "sql-spill");
+  // A query process has another working directory.
+  const directory = resolve(dataDir, "sql-spill");
   const spareDiskBytes = (): number => {
     const counts = node().live?.replica.log.counts;
     // Below twice its reserve, the log already counts as short of space.

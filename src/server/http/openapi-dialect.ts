@@ -29,7 +29,9 @@ function typed(schema: Schema): Schema {
   const [first] = Array.isArray(schema.enum) ? schema.enum : [];
   const ofConstants = Number.isInteger(first) ? "integer" : typeof first;
   const type = first === undefined ? schema.type : ofConstants;
-  return { format: FORMATS[String(type)], ...schema, type } as Schema;
+  // Generators disagree on whether a list of constants must have the null that `nullable` allows.
+  const constants = schema.nullable === true ? undefined : schema.enum;
+  return { format: FORMATS[String(type)], ...schema, type, enum: constants } as Schema;
 }
 
 /** Java's generated code would send an empty list or map for each optional one, and that is not the same as none. */

@@ -126,23 +126,32 @@ function parametersOf(
   });
 }
 
+const TEXT = { schema: { type: "string" } };
 const BINARY = { schema: { type: "string", format: "binary" } };
 
 /**
  * A request body of arbitrary bytes. JSON is listed first, so that Swagger UI shows a text field and generated clients send
  * objects as JSON. With `application/octet-stream` beside it, the code of openapi-python-client could send neither.
  */
-const ANY_BYTES = { "text/plain": { schema: { type: "string" } }, "*/*": BINARY };
+const ANY_BYTES = { "text/plain": TEXT, "*/*": BINARY };
 
+const OCTETS = { "application/octet-stream": BINARY };
 const PROTOBUF = { "application/x-protobuf": BINARY };
 
 function requestBodyOf({ id, body }: RouteDoc, schemas: NamedSchemas): object {
   if (body === undefined) return {};
   const { [id]: example } = BODY_EXAMPLES;
-  const others = body === "otlp" ? PROTOBUF : ANY_BYTES;
+  const json = { "application/json": { schema: {}, example: example ?? ORDER } };
+  // Generated code would send the whole text of `lines` as one JSON string, if JSON were among its forms.
+  const forms = {
+    bytes: { ...json, ...ANY_BYTES },
+    lines: { "text/plain": { ...TEXT, example: JSON.stringify(ORDER) }, ...OCTETS },
+    binary: OCTETS,
+    otlp: { ...json, ...PROTOBUF },
+  };
   const content =
     typeof body === "string"
-      ? { "application/json": { schema: {}, example: example ?? ORDER }, ...others }
+      ? forms[body]
       : { "application/json": { schema: schemas.of(body), ...(example && { example }) } };
   return { requestBody: { required: true, content } };
 }

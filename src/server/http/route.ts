@@ -65,8 +65,8 @@ export interface RouteDoc {
    * it as the content types of the reply.
    */
   readonly headers?: readonly HeaderDoc[];
-  /** The schema of the route's JSON request body, `bytes` if the body is arbitrary bytes, or `otlp`. */
-  readonly body?: GenericSchema | "bytes" | "otlp";
+  /** The schema of the route's JSON request body, `bytes` for any content, `lines` or `binary` for one that is no JSON value, or `otlp`. */
+  readonly body?: GenericSchema | "bytes" | "lines" | "binary" | "otlp";
   /** Set if the route ignores unknown URL parameters although it writes, because its senders add their own. */
   readonly isLenient?: boolean;
   /** Whether a URL parameter counts as the body's field of its name. */

@@ -71,7 +71,7 @@ export function routesOf(document: unknown): readonly FuzzRoute[] {
   return Object.entries(paths).flatMap(([path, operations]) =>
     Object.entries(operations).map(([method, operation]) => {
       const content = operation.requestBody?.content;
-      const isBytes = content?.["*/*"] !== undefined;
+      const isBytes = (content?.["*/*"] ?? content?.["application/octet-stream"]) !== undefined;
       const json = isBytes ? undefined : content?.["application/json"]?.schema;
       const body = whole(json) as FuzzSchema | undefined;
       return {

@@ -12,6 +12,7 @@ api.TopicsApi(client).create_topic(api.CreateTopicRequest(name=name, partitions=
 offset = records.produce(name, {"price": 5}, idempotency_key="once").offset
 [message] = records.consume(name, "g", 0).messages
 api.GroupsApi(client).commit(api.CommitRequest(topic=name, group="g", partition=0, offset=offset))
+assert records.produce_ndjson(name, "1\n2\n").count == 2
 cas = keys.put_key(name, "k", {"n": 1}, cas=0).cas
 keys.put_key(name, "k", {"n": 2}, cas=cas)
 try:

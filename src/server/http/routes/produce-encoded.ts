@@ -28,7 +28,7 @@ const DOC: RouteDoc = {
   params: TopicPath,
   query: ProduceEncodedQuery,
   headers: [IDEMPOTENCY_HEADER],
-  body: "bytes",
+  body: "binary",
   reply: ProduceReply,
 };
 

@@ -69,7 +69,7 @@ const BATCH: RouteDoc = {
   params: TopicPath,
   query: ProduceLinesQuerySchema,
   headers: [...RECORD_HEADERS, IDEMPOTENCY_HEADER],
-  body: "bytes",
+  body: "lines",
   reply: ProduceBatchReply,
 };
 

@@ -103,6 +103,26 @@ describe.if(hasTools("chromium"))("actions in the console", () => {
     },
   );
 
+  test("a second press of Enter does nothing, and a form does not create a deleted queue", async () => {
+    await newQueue("pressed", {});
+    await open("queues/pressed/send?tab=settings", async (page) => {
+      const writes = await watchWrites(page);
+      await button(page, "Pause queue").focus();
+      // A press in time, however slow the machine is.
+      await page.evaluate(() => Object.defineProperty(Event.prototype, "timeStamp", { value: 1 }));
+      await page.keyboard.press("Enter");
+      await see(page, "Resume queue");
+      await page.keyboard.press("Enter");
+
+      await page.getByLabel("Lease").fill("45");
+      await page.route(/\/broker\/groups\/pressed\/send/, () => undefined);
+      await api("groups/pressed/send", undefined, "DELETE");
+      await button(page, "Save settings").click();
+      await see(page, "has been deleted");
+      expect((await writes()).map((path) => path.split("/").at(-1))).toEqual(["pause"]);
+    });
+  });
+
   test("a write that is repeated after a lost reply is stored once, and the next one again", async () => {
     await ayder.topics.create("lost", { partitions: 1 });
     await ayder.schedules.put("lost", "digest", { cron: "0 2 29 2 *", value: "run" });

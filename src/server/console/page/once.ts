@@ -5,6 +5,9 @@ import { AyderError, type Call } from "../../../client/client/mod.ts";
 /** The header with the key. Routes whose repetition does no harm ignore it. */
 export const KEY_HEADER = "idempotency-key";
 
+/** The same request after so long is a new wish. */
+const REPEAT_MS_MAX = 600_000;
+
 /** The writes that may have been stored, by their whole request. */
 const unanswered = new Map<string, { readonly target: string; readonly key: string }>();
 
@@ -25,8 +28,13 @@ export async function sendOnce<Reply>(
     for (const [earlier, its] of unanswered) if (its.target === target) unanswered.delete(earlier);
     return reply;
   } catch (error) {
-    if (error instanceof AyderError && error.isOutcomeUnknown)
+    if (error instanceof AyderError && error.isOutcomeUnknown) {
       unanswered.set(request, { target, key });
+      setTimeout(
+        () => unanswered.get(request)?.key === key && unanswered.delete(request),
+        REPEAT_MS_MAX,
+      );
+    }
     throw error;
   }
 }

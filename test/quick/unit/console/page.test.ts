@@ -93,15 +93,20 @@ test("a sum is not taken for the time, a text has its own zone, and numbers can 
   const rows = [
     [200, "2026-01-01T02:00:00+02:00", 2e9],
     [500, "2026-01-01 00:00:00+00", 3e9],
+    [500, "2026-01-01 00:01:00", 4e9],
   ];
   expect(seriesOf({ columns: ["status", "t", "bytes"], rows })).toEqual({
     timeAt: 1,
-    timesMs: [Date.UTC(2026, 0, 1)],
+    timesMs: [Date.UTC(2026, 0, 1), Date.UTC(2026, 0, 1, 0, 1)],
     lines: [
-      { label: "200", values: [2e9] },
-      { label: "500", values: [3e9] },
+      { label: "200", values: [2e9, null] },
+      { label: "500", values: [3e9, 4e9] },
     ],
   });
+  const turned = { columns: ["bytes", "t", "status"], rows: rows.map((row) => row.toReversed()) };
+  expect(seriesOf(turned)).toMatchObject({ lines: [{ label: "200" }, { label: "500" }] });
+  expect(seriesOf({ ...turned, rows: turned.rows.slice(0, 2) })).toHaveProperty("reason");
+  expect(seriesOf({ columns: ["n", "bytes"], rows: [[1, 2e9]] })).toBeUndefined();
 });
 
 test.each([

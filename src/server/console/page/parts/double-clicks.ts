@@ -5,6 +5,7 @@ import "./double-clicks.css";
 /** The usual longest pause within a double click. */
 const PAUSE_MS = 500;
 let timer: ReturnType<typeof setTimeout> | undefined;
+let pressed: Pick<MouseEvent, "target" | "timeStamp"> | undefined;
 
 /** Covers the place of a click for a moment, since not every touch screen counts its taps. */
 function cover({ clientX, clientY }: MouseEvent): void {
@@ -16,12 +17,19 @@ function cover({ clientX, clientY }: MouseEvent): void {
   timer = setTimeout(() => classList.remove("clicked"), PAUSE_MS);
 }
 
+/** A key press counts as no click, and leaves the focus on a button that may mean the opposite by then. */
+function isSecondPress({ target, timeStamp }: MouseEvent): boolean {
+  if (target !== document.activeElement) return false;
+  const before = pressed;
+  pressed = { target, timeStamp };
+  return before?.target === target && timeStamp - before.timeStamp < PAUSE_MS;
+}
+
 function judge(event: MouseEvent): void {
   const { target, detail: clicks } = event;
   if (!(target instanceof Element && target.closest("button"))) return;
-  // A key press counts as no click.
   if (clicks === 1) cover(event);
-  if (clicks > 1) {
+  if (clicks > 1 || (clicks === 0 && isSecondPress(event))) {
     event.preventDefault();
     event.stopPropagation();
   }

@@ -170,6 +170,7 @@ export function Settings({ queue }: { readonly queue: QueueInfo }): VNode {
           labels={LABELS}
           warning={(values) => lossesOf(queue, values)}
           call={(values) => setCall(queue, values, edits)}
+          send={(call) => change(call, queue)}
           done={() => {
             setEdits((now) => editsSince(edits, now));
             return "The settings are saved";
@@ -217,13 +218,22 @@ const NEW_TEXTS: Values = { copies: "true", coalesce: "false", order: "none", fr
 
 const nameOf = ({ topic = "", group = "" }: Values): GroupName => ({ topic, group });
 
+async function exists({ topic, group }: GroupName): Promise<boolean> {
+  const { queues }: QueuePage = await ask({ path: `/broker/queues${queryOf({ topic, group })}` });
+  return queues.length > 0;
+}
+
 /** The same call would change a queue that exists. */
 async function create(call: Call, values: Values): Promise<Fields> {
   const { topic, group } = nameOf(values);
-  const { queues }: QueuePage = await ask({ path: `/broker/queues${queryOf({ topic, group })}` });
-  if (queues.length > 0)
-    throw new Error(`The topic ${named(topic)} already has a queue named ${named(group)}`);
-  return ask(call);
+  if (!(await exists({ topic, group }))) return ask(call);
+  throw new Error(`The topic ${named(topic)} already has a queue named ${named(group)}`);
+}
+
+/** The same call would create a deleted queue again, and its finished jobs would run once more. */
+async function change(call: Call, queue: GroupName): Promise<Fields> {
+  if (await exists(queue)) return ask(call);
+  throw new Error(`The queue ${named(queue.group)} has been deleted`);
 }
 
 /** The button that creates a queue. */

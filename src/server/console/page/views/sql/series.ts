@@ -7,6 +7,8 @@ import { hasTimes, isRecordTime, timeOf } from "./times.ts";
 const SERIES_MAX = 12;
 /** The columns whose numbers tell where a record is. */
 const PLACE = /^_?(partition|offset)$/;
+const TIME_NAME =
+  /(?<![a-z])(t|ts|at|time|timestamp|date|second|minute|hour|day|week|month)(?![a-z])/i;
 
 /** What a chart shows. Null stands where a series has no value. */
 export interface Series {
@@ -48,25 +50,34 @@ export function seriesOf(result: Rows): Series | NoSeries | undefined {
     return { reason: `${result.columns[timeAt]} is null in some rows. Leave them out.` };
   const wanted = seriesBy(result, timeAt, { names, amounts });
   if ("lines" in wanted) return wanted;
-  const fallbacks: readonly Roles[] = [
-    // Texts may only describe their rows, as messages do.
-    { names: [], amounts },
-    // Numbers may name a series, as status codes do.
-    { names: [...names, ...amounts.slice(0, -1)], amounts: amounts.slice(-1) },
-  ];
-  const drawn = fallbacks.map((roles) => seriesBy(result, timeAt, roles));
-  return drawn.find((one) => "lines" in one) ?? wanted;
+  // Texts may only describe their rows, as messages do.
+  const unnamed = seriesBy(result, timeAt, { names: [], amounts });
+  if ("lines" in unnamed) return unnamed;
+  const key = keyAmong(result, amounts);
+  if (key === undefined) return wanted;
+  const rest = amounts.filter((at) => at !== key);
+  return seriesBy(result, timeAt, { names: [...names, key], amounts: rest });
+}
+
+/** Numbers may name a series, as status codes do. That is the column with fewer different values than each other one. */
+function keyAmong(result: Rows, amounts: readonly number[]): number | undefined {
+  const [fewest, next] = amounts
+    .map((at) => ({ at, values: new Set(cellsOf(result, at)).size }))
+    .filter(({ values }) => values > 1)
+    .sort((one, other) => one.values - other.values);
+  const isClear = amounts.length > 1 && fewest?.values !== next?.values;
+  return isClear ? fewest?.at : undefined;
 }
 
 const isText = (cell: Cell): boolean => typeof cell === "string";
 
-/** A large sum looks like a time, so a column of numbers is the last choice. */
+/** A large sum looks like a time, so a column of numbers needs the name of one, or the first place. */
 function timeColumnOf(result: Rows): number | undefined {
   const times = [...result.columns.keys()].filter((at) => hasTimes(cellsOf(result, at)));
   return (
     times.find((at) => cellsOf(result, at).some(isText)) ??
     times.find((at) => isRecordTime(result.columns[at] ?? "")) ??
-    times[0]
+    times.find((at) => at === 0 || TIME_NAME.test(result.columns[at] ?? ""))
   );
 }
 

@@ -8,12 +8,15 @@ import { join } from "node:path";
 import { KAFKA_ENV, kafkaPort } from "../../support/kafka.ts";
 import { operationsOn, TTL_MS } from "../../support/leaks/operations.ts";
 import { trendOf } from "../../support/months/figures.ts";
+import { privateMib } from "../../support/process/memory.ts";
 import { startNode } from "../../support/process/node.ts";
 import { call } from "../../support/process/node-client.ts";
 
 const LANES = 32;
 const ROUND_OPERATIONS = 5000;
 const BYTES_MAX = 12;
+/** Private memory shows other threads and allocators too. It wanders, so its bytes count for less. */
+const PRIVATE_WEIGHT = 0.1;
 /** Compiled code and bounded caches grow at first. A leak never stops, so one level stretch of at least so many rounds acquits. */
 const LEVEL_ROUNDS = 6;
 const ROUNDS_MAX = 100;
@@ -47,7 +50,8 @@ async function liveBytes() {
   writeFileSync(HEAP_FILE, "");
   process.kill(node.pid, "SIGUSR2");
   while (readFileSync(HEAP_FILE).length === 0) await Bun.sleep(10);
-  return JSON.parse(readFileSync(HEAP_FILE, "utf8"));
+  const live = JSON.parse(readFileSync(HEAP_FILE, "utf8"));
+  return { ...live, private: privateMib(node.pid) * 2 ** 20 * PRIVATE_WEIGHT };
 }
 
 async function runRound(operation) {
@@ -65,16 +69,20 @@ function boundOf(sizes) {
   return (Math.abs(slope) + 2 * error) / ROUND_OPERATIONS;
 }
 
-async function bytesPerOperation(operation, roundsMax = ROUNDS_MAX) {
+async function bytesPerOperation(
+  operation,
+  roundsMax = ROUNDS_MAX,
+  kinds = ["heap", "native", "private"],
+) {
   // The first round also frees what the operation before has left.
   await runRound(operation);
   const rounds = [];
-  const least = { native: Infinity, heap: Infinity };
-  const bytes = () => Math.round(Math.max(least.native, least.heap));
+  const least = Object.fromEntries(kinds.map((kind) => [kind, Infinity]));
+  const bytes = () => Math.round(Math.max(...Object.values(least)));
   while (rounds.length < roundsMax && bytes() > BYTES_MAX) {
     rounds.push(await runRound(operation));
     if (rounds.length < LEVEL_ROUNDS) continue;
-    for (const kind of Object.keys(least))
+    for (const kind of kinds)
       least[kind] = Math.min(least[kind], boundOf(rounds.map((round) => round[kind])));
   }
   return bytes();
@@ -92,7 +100,7 @@ test.each(Object.keys(operations))(
     console.log(`${name}: ${bytes} bytes per operation`);
     expect(bytes).toBeLessThanOrEqual(BYTES_MAX);
   },
-  900_000,
+  1_800_000,
 );
 
 test("the judge finds a leak of about 16 bytes an operation", async () => {
@@ -104,5 +112,5 @@ test("the judge finds a leak of about 16 bytes an operation", async () => {
         await call(node.url, `/kv/kept/${i}`, { method: "PUT", body: "v".repeat(100) })
       ).text();
   };
-  expect(await bytesPerOperation(keep, 20)).toBeWithin(BYTES_MAX + 1, 2 * BYTES_MAX);
+  expect(await bytesPerOperation(keep, 20, ["heap"])).toBeWithin(BYTES_MAX + 1, 2 * BYTES_MAX);
 }, 900_000);

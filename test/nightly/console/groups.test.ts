@@ -40,6 +40,19 @@ describe.if(hasTools("chromium"))("the console's groups, in Chromium", () => {
     });
   });
 
+  test("without a leader, a topic still lists the groups that have committed", async () => {
+    await fill("kept", 40);
+    await api("/broker/groups/kept/billing/reset", { to: "earliest" });
+    await open("topics", async (page) => {
+      const json = { ok: false, error: "not_leader", message: "No leader is known" };
+      await page.route(/members=1/, (route) => route.fulfill({ status: 503, json }));
+      await view(page, "kept");
+      await view(page, "Partitions and groups");
+      await page.getByRole("row", { name: "billing group 40 records" }).waitFor();
+    });
+    await api("/broker/topics/kept", undefined, "DELETE");
+  });
+
   test("a group that is far behind is a problem in the overview", async () => {
     await fill("old", 5);
     // The node finds no fault with a group that has only glanced at a topic.

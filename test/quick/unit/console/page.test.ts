@@ -49,7 +49,7 @@ test("a result with a time first is drawn by its columns, or by its names", () =
   });
   expect(
     seriesOf({
-      columns: ["t", "name", "n"],
+      columns: ["time_ms", "name", "n"],
       rows: [
         [day, "eu", 1],
         [day, "us", 2],
@@ -89,24 +89,22 @@ test.each([
   });
 });
 
-test("a sum is not taken for the time, a text has its own zone, and numbers can name series", () => {
+test("a number is never taken for the time or for a name, and a text has its own zone", () => {
+  const columns = ["status", "t", "bytes"];
   const rows = [
     [200, "2026-01-01T02:00:00+02:00", 2e9],
     [500, "2026-01-01 00:00:00+00", 3e9],
-    [500, "2026-01-01 00:01:00", 4e9],
   ];
-  expect(seriesOf({ columns: ["status", "t", "bytes"], rows })).toEqual({
+  expect(seriesOf({ columns, rows }).reason).toContain("::text");
+  expect(seriesOf({ columns: ["bytes", "n"], rows: [[2e9, 1]] }).reason).toContain("to_time");
+  expect(seriesOf({ columns, rows: rows.map((row) => row.with(0, `${row[0]}`)) })).toEqual({
     timeAt: 1,
-    timesMs: [Date.UTC(2026, 0, 1), Date.UTC(2026, 0, 1, 0, 1)],
+    timesMs: [Date.UTC(2026, 0, 1)],
     lines: [
-      { label: "200", values: [2e9, null] },
-      { label: "500", values: [3e9, 4e9] },
+      { label: "200", values: [2e9] },
+      { label: "500", values: [3e9] },
     ],
   });
-  const turned = { columns: ["bytes", "t", "status"], rows: rows.map((row) => row.toReversed()) };
-  expect(seriesOf(turned)).toMatchObject({ lines: [{ label: "200" }, { label: "500" }] });
-  expect(seriesOf({ ...turned, rows: turned.rows.slice(0, 2) })).toHaveProperty("reason");
-  expect(seriesOf({ columns: ["n", "bytes"], rows: [[1, 2e9]] })).toBeUndefined();
 });
 
 test.each([

@@ -1,4 +1,5 @@
-// Finds the series over time in the result of a statement.
+// Finds the series over time in the result of a statement. Nothing is guessed from the values of numbers: a sum can look like a
+// time, and a count like a status code.
 
 import { type Cell, cellsOf, type Rows } from "./rows.ts";
 import { hasTimes, isRecordTime, timeOf } from "./times.ts";
@@ -7,8 +8,6 @@ import { hasTimes, isRecordTime, timeOf } from "./times.ts";
 const SERIES_MAX = 12;
 /** The columns whose numbers tell where a record is. */
 const PLACE = /^_?(partition|offset)$/;
-const TIME_NAME =
-  /(?<![a-z])(t|ts|at|time|timestamp|date|second|minute|hour|day|week|month)(?![a-z])/i;
 
 /** What a chart shows. Null stands where a series has no value. */
 export interface Series {
@@ -37,8 +36,12 @@ interface Roles {
  * texts in the other columns. Undefined if the result lacks a time or a number.
  */
 export function seriesOf(result: Rows): Series | NoSeries | undefined {
-  const timeAt = timeColumnOf(result);
-  if (timeAt === undefined) return undefined;
+  const times = [...result.columns.keys()].filter((at) => hasTimes(cellsOf(result, at)));
+  const timeAt =
+    times.find((at) => cellsOf(result, at).some(isText)) ??
+    times.find((at) => isRecordTime(result.columns[at] ?? ""));
+  if (timeAt === undefined)
+    return result.columns.length > 1 ? unconverted(result, times[0]) : undefined;
   const others = [...result.columns.keys()].filter((at) => at !== timeAt);
   const numbers = others.filter((at) => !cellsOf(result, at).some(isText));
   const amounts = numbers.filter((at) => !PLACE.test(result.columns[at] ?? ""));
@@ -52,34 +55,15 @@ export function seriesOf(result: Rows): Series | NoSeries | undefined {
   if ("lines" in wanted) return wanted;
   // Texts may only describe their rows, as messages do.
   const unnamed = seriesBy(result, timeAt, { names: [], amounts });
-  if ("lines" in unnamed) return unnamed;
-  const key = keyAmong(result, amounts);
-  if (key === undefined) return wanted;
-  const rest = amounts.filter((at) => at !== key);
-  return seriesBy(result, timeAt, { names: [...names, key], amounts: rest });
-}
-
-/** Numbers may name a series, as status codes do. That is the column with fewer different values than each other one. */
-function keyAmong(result: Rows, amounts: readonly number[]): number | undefined {
-  const [fewest, next] = amounts
-    .map((at) => ({ at, values: new Set(cellsOf(result, at)).size }))
-    .filter(({ values }) => values > 1)
-    .sort((one, other) => one.values - other.values);
-  const isClear = amounts.length > 1 && fewest?.values !== next?.values;
-  return isClear ? fewest?.at : undefined;
+  return "lines" in unnamed ? unnamed : wanted;
 }
 
 const isText = (cell: Cell): boolean => typeof cell === "string";
 
-/** A large sum looks like a time, so a column of numbers needs the name of one, or the first place. */
-function timeColumnOf(result: Rows): number | undefined {
-  const times = [...result.columns.keys()].filter((at) => hasTimes(cellsOf(result, at)));
-  return (
-    times.find((at) => cellsOf(result, at).some(isText)) ??
-    times.find((at) => isRecordTime(result.columns[at] ?? "")) ??
-    times.find((at) => at === 0 || TIME_NAME.test(result.columns[at] ?? ""))
-  );
-}
+const unconverted = ({ columns }: Rows, at: number | undefined): NoSeries | undefined =>
+  at === undefined
+    ? undefined
+    : { reason: `no column is a time. If ${columns[at]} is one, put it in to_time(…).` };
 
 function seriesBy(
   { columns, rows }: Rows,
@@ -97,7 +81,9 @@ function seriesBy(
       const label = (needsColumnName ? [...words, columns[at]] : words).join(" · ");
       const line = points.get(label) ?? new Map();
       if (line.has(timeMs))
-        return { reason: `several rows have the same ${columns[timeAt]}. Group by it.` };
+        return {
+          reason: `several rows have the same ${columns[timeAt]}. Group by it. A number that names a series needs ::text.`,
+        };
       points.set(label, line.set(timeMs, row[at] === null ? null : Number(row[at])));
     }
   }

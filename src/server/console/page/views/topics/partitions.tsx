@@ -53,10 +53,15 @@ const DeleteRecords = ({ topic }: { readonly topic: Fields }): VNode => (
 
 function Readers({ topic }: { readonly topic: string }): VNode {
   const call = groupsCall({ topic });
+  const all = useReply(call);
+  // Only a leader knows the groups that have never committed. Every node has the others.
+  const committed = useReply(
+    all.error === undefined ? undefined : groupsCall({ topic, members: 0 }),
+  );
   const viewOf = ({ mode }: Fields): string => (mode === "queue" ? "queues" : "groups");
   return (
     <Card title="Groups and queues" call={call} isFlush>
-      <Shown of={useReply(call)}>
+      <Shown of={all.error === undefined ? all : committed}>
         {({ groups, next_after: next }) =>
           groups.length === 0 ? (
             <Empty

@@ -434,15 +434,15 @@ scenario("a watch that is cut inside a transaction yields each change once", asy
 
 scenario("a consumer gets each record once though pages and commits are lost", async (day) => {
   const { name, proxy, client } = day;
-  await fill(name, range(350, 1));
+  await fill(name, range(1400, 1));
   // Of a page and of a commit in turn, the first reply is lost.
   proxy.rule = () => (proxy.requests.length % 2 === 1 ? LOST : undefined);
 
   const consumer = client.start({ op: "consume", name });
-  await summed(name, (350 * 351) / 2);
+  await summed(name, (1400 * 1401) / 2);
   await client.call({ op: "stop", name });
 
-  expect(consumer.items).toEqual(range(350, 1));
+  expect(consumer.items).toEqual(range(1400, 1));
   expect(proxy.faults).toBeGreaterThanOrEqual(8);
 });
 

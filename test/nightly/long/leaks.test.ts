@@ -50,17 +50,20 @@ async function liveBytes() {
   writeFileSync(HEAP_FILE, "");
   process.kill(node.pid, "SIGUSR2");
   while (readFileSync(HEAP_FILE).length === 0) await Bun.sleep(10);
-  const live = JSON.parse(readFileSync(HEAP_FILE, "utf8"));
-  return { ...live, private: privateMib(node.pid) * 2 ** 20 * PRIVATE_WEIGHT };
+  return JSON.parse(readFileSync(HEAP_FILE, "utf8"));
 }
 
 async function runRound(operation) {
   const end = number + ROUND_OPERATIONS;
+  let mib = Infinity;
   const runLane = async (_, lane) => {
-    while (number < end) await operation(number++, lane);
+    while (number < end) {
+      if (number % 100 === 0) mib = Math.min(mib, privateMib(node.pid));
+      await operation(number++, lane);
+    }
   };
   await Promise.all(Array.from({ length: LANES }, runLane));
-  return await liveBytes();
+  return { ...(await liveBytes()), private: mib * 2 ** 20 * PRIVATE_WEIGHT };
 }
 
 /** The most that an operation can have left, by the later half of the rounds. A fall counts too, because it could hide a rise. */

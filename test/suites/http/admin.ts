@@ -224,7 +224,6 @@ export function adminTests(client: () => ContractClient): void {
         "ce-source",
         "ce-specversion",
         "ce-type",
-        "Idempotency-Key",
       ];
 
       expect(forms("get", tail)).toEqual([events, lines, "application/octet-stream"]);
@@ -238,6 +237,7 @@ export function adminTests(client: () => ContractClient): void {
           "Content-Encoding",
           ...stored,
         ]);
+      expect(headers("post", "/broker/txn")).toContain("Idempotency-Key");
     });
 
     test("the OpenAPI document limits the integers of bodies", async () => {

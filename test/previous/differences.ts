@@ -33,6 +33,19 @@ const forEach = (tests: readonly string[], shared: Omit<Difference, "test">): Di
 
 export const DIFFERENCES: readonly Difference[] = [
   {
+    file: NODE_REST,
+    test: "the OpenAPI document contains every content type of a reply and the supported headers",
+    lines: ["Clients that are generated from `/openapi.json` work"],
+    edited: "test/suites/http/admin.ts",
+    edits: [['"ce-type",\n        "Idempotency-Key",', '"ce-type",']],
+  },
+  {
+    file: "test/middle/contract/reload.test.ts",
+    test: "a run that is killed after each write stores every record once",
+    lines: ["A transaction takes [runs of encoded records]"],
+    edits: [["expect(kills).toBe(6)", "expect(kills).toBe(5)"]],
+  },
+  {
     file: NODE,
     test: "a key determines the partition by xxHash32 and is returned",
     lines: ["New topics hash keys with `murmur2`"],

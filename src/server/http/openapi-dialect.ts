@@ -13,14 +13,16 @@ interface Schema {
 /** Without a format, generators take 32 bits, which hold no offset or time. */
 const FORMATS: Readonly<Record<string, string>> = { integer: "int64", number: "double" };
 
-/** Rewrites all schemas within a value. */
-export function inDialect<T extends object>(schemas: T): T {
+/** Rewrites all schemas within a value. @param isSent Whether clients send what they describe. */
+export function inDialect<T extends object>(schemas: T, isSent = false): T {
   const text = JSON.stringify(schemas, (key, value: unknown) => {
     if (key === "required" && Array.isArray(value) && value.length === 0) return undefined;
     if (key === "contentEncoding" && typeof value === "string") return undefined;
     if (key === "not" && "enum" in Object(value)) return undefined;
     const isSchema = typeof value === "object" && value !== null && key !== "properties";
-    return isSchema && !Array.isArray(value) ? withAbsentLists(typed(withoutUnion(value))) : value;
+    if (!isSchema || Array.isArray(value)) return value;
+    const plain = typed(withoutUnion(value));
+    return isSent ? withAbsentLists(plain) : plain;
   });
   return JSON.parse(text) as T;
 }

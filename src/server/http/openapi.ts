@@ -77,7 +77,10 @@ class NamedSchemas {
     const member = toJsonSchema(warnings.wrapped, CONVERSION);
     for (const [name, { properties }] of Object.entries(all))
       if (name.endsWith("Reply") && properties !== undefined) properties["warnings"] ??= member;
-    return inDialect(all);
+    const isSent = (name: string): boolean => name.endsWith("Request") || name === "Condition";
+    return Object.fromEntries(
+      Object.entries(all).map(([name, schema]) => [name, inDialect(schema, isSent(name))]),
+    );
   }
 
   get #definitions(): Record<string, v.GenericSchema> {

@@ -3,7 +3,7 @@
 
 export type JsonSchema = Readonly<Record<string, unknown>>;
 
-const IGNORED = new Set(["x-nullable", "description", "format", "example", "title", "default"]);
+const IGNORED = new Set(["description", "format", "example", "title", "default"]);
 
 /** Validates `value` against a JSON Schema. Returns each violation with its path; empty if `value` is valid. */
 export function schemaProblems(

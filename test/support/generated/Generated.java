@@ -20,7 +20,7 @@ public class Generated {
     var records = new RecordsApi(client);
     var keys = new KeysApi(client);
 
-    new TopicsApi(client).createTopic(new CreateTopicRequest().name(name).partitions(1L), null, null, null);
+    new TopicsApi(client).createTopic(new CreateTopicRequest().name(name).partitions(1L), null, null, null, null);
     var stored = records.produce(name, Map.of("price", 5), null, null, "once", null, null, null, null, null, null,
         null, null, null, null, null, null, null, null, null, null, null);
     var page = records.consume(name, "g", 0L, null, null, null, null, null, null, null, null, null, null, null, null, null);

@@ -108,7 +108,7 @@ export const DIFFERENCES: readonly Difference[] = [
     ].map((redirect) => `the former page ${redirect}`),
     {
       file: NODE_REST,
-      lines: ["The manual does not redirect former addresses"],
+      lines: ["Older addresses are not redirected"],
       edited: "test/suites/http/admin.ts",
       edits: [
         [

@@ -131,8 +131,21 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
       const dropped =
         /^(post|put|delete) \S+ query strict\b|\/ingest reply .*\.differs$|=upgrade_pending$|\/sql reply .*\.warnings/;
       await ask(current.url, "/broker/retention?strict=1", { topic: "*", ttl_ms: 0 });
+      // The node still takes and sends these. The document leaves them out, because they break generated clients.
+      const unlisted =
+        / query headers$|^(?!post \/broker\/txn).* header Idempotency-Key$| body application\/octet-stream \$$|-(ndjson|encoded) body (application\/json|text\/plain) \$$|\.protocol=/;
+      const headers = {
+        authorization: "Bearer dev",
+        "content-type": "application/octet-stream",
+        "idempotency-key": "k",
+      };
+      for (const duplicate of [false, true]) {
+        const path = `/broker/topics/unlisted/produce?headers={"a":"b"}`;
+        const reply = await fetch(current.url + path, { method: "POST", headers, body: "x" });
+        expect(await reply.json()).toMatchObject({ offset: 0, duplicate });
+      }
       expectAll(
-        names.http.filter((name) => !dropped.test(name)),
+        names.http.filter((name) => !dropped.test(name) && !unlisted.test(name)),
         await httpNames(current.url),
         "post /broker/commit body application/json $.group",
       );

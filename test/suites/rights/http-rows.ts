@@ -67,7 +67,7 @@ const OPEN = [
   row("GET /swagger/swagger-ui.css", {}),
   row("GET /swagger/swagger-ui-bundle.js", {}),
   row("GET /console/:file", {}, { params: () => ({ file: "icon.svg" }) }),
-  row("GET /docs/:section/:page", {}, { params: () => ({ section: "guides", page: "queues" }) }),
+  row("GET /docs/:section/:page", {}, { params: () => ({ section: "reference", page: "errors" }) }),
   // A hook has its own secret, so no token opens or closes it.
   row("GET /hooks/:name", {}, { passes: ["route_not_found"] }),
   row("POST /hooks/:name", {}, { passes: ["route_not_found"] }),

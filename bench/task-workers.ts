@@ -1,7 +1,7 @@
-// Acknowledged empty tasks per second from a full queue, on Node and Python: `tasks.work` against that of release 0.6.0, and
-// `ayder-worker --processes` against BullMQ's sandboxed processors and Celery's prefork pool, on Redis with `appendfsync always`.
-// The two of a pair take turns. Needs node, redis-server, python3 with venv, the git history, npm's registry and PyPI.
-// Usage: bun bench/task-workers.ts [--rounds 3] [--seconds 1] [--scale 1] [--concurrency 16] [--processes 2] [--binary FILE] [--name RESULT]
+// Acknowledged empty tasks per second from a full queue, on Node and Python: `ayder-worker --processes` against BullMQ's sandboxed
+// processors and Celery's prefork pool, on Redis with `appendfsync always`. The two of a pair take turns.
+// Needs node, redis-server, python3 with venv, npm's registry and PyPI.
+// Usage: bun bench/task-workers.ts [--rounds 3] [--seconds 1] [--scale 1] [--processes 2] [--binary FILE] [--name RESULT]
 
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +20,6 @@ const { values } = parseArgs({
     seconds: { type: "string", default: "1" },
     /** Multiplies the tasks in each queue. */
     scale: { type: "string", default: "1" },
-    concurrency: { type: "string", default: "16" },
     processes: { type: "string", default: "2" },
     /** The tasks that Celery fetches ahead for each process. */
     prefetch: { type: "string", default: "64" },
@@ -117,17 +116,11 @@ async function theirs(
   };
 }
 
-const { concurrency, processes, prefetch } = values;
+const { processes, prefetch } = values;
 const LANGUAGES = [
   {
     title: "Node",
     install: ON_NODE,
-    jobs: 30_000,
-    alone: [
-      "node",
-      "-e",
-      `import("./app.mjs").then(({ tasks }) => tasks.work({ concurrency: ${concurrency} }).done)`,
-    ],
     peer: "BullMQ, sandboxed",
     fillPeer: await theirs(
       ["node", "sandboxed.cjs", new URL(redisUrl).port],
@@ -139,8 +132,6 @@ const LANGUAGES = [
   {
     title: "Python",
     install: onPython(PYTHON),
-    jobs: 8000,
-    alone: [PYTHON, "-c", `import app; app.tasks.work(concurrency=${concurrency}).wait()`],
     peer: "Celery, prefork",
     fillPeer: await theirs(
       [PYTHON, join(import.meta.dir, "python/with_celery.py"), redisUrl],
@@ -170,21 +161,12 @@ async function compare(
 }
 
 const rows: string[][] = [];
-for (const { title, install, jobs, alone, peer, fillPeer } of LANGUAGES) {
-  const now = await install.sources(join(work, title));
-  const old = await install.old(join(work, `old-${title}`));
-  const pool = ours(now, [...now.command, "--processes", processes], 4000);
+for (const { title, install, peer, fillPeer } of LANGUAGES) {
+  const installed = await install.sources(join(work, title));
+  const pool = ours(installed, [...installed.command, "--processes", processes], 4000);
   // The node's code is compiled during its first load, which therefore does not count.
-  if (rows.length === 0) await measure(await ours(old, alone, jobs)());
-  rows.push(
-    await compare(
-      `${title}, concurrency ${concurrency}`,
-      ours(now, alone, jobs),
-      "0.6.0",
-      ours(old, alone, jobs),
-    ),
-    await compare(`${title}, ${processes} processes`, pool, peer, fillPeer),
-  );
+  if (rows.length === 0) await measure(await pool());
+  rows.push(await compare(`${title}, ${processes} processes`, pool, peer, fillPeer));
 }
 printTable(HEADER, rows);
 await keepResult(values.name, { ...facts, settings: values, header: HEADER, rows });

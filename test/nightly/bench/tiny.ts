@@ -77,7 +77,7 @@ export const TINY_RUNS = {
     ["celery.ts --rounds 1 --tasks 50", missingForCelery],
     [
       `task-workers.ts --rounds 1 --seconds 2 --scale 0.3 --binary ${BINARY}`,
-      programs("redis-server", "python3", "node", "git"),
+      programs("redis-server", "python3", "node"),
     ],
   ],
 } satisfies Record<string, readonly Run[]>;

@@ -155,7 +155,7 @@ export const COMMANDS = {
     summary:
       "Report the lost records in a damaged data directory of a single node, and repair the directory without them.",
     details:
-      "For a single node that has no backup. The command reads all files. Without --accept-loss it only reports. With it, lost records become gaps that readers skip. If a change of the state cannot be read, the log goes back to the entry before it, and the later records and keys are saved for ayder reload. Exit status 3: the directory is damaged, and nothing was changed.",
+      "For a single node that has no backup. The command reads all files. Without --accept-loss it only reports. With it, lost records become holes that readers skip. If a change of the state cannot be read, the log goes back to the entry before it, and the later records and keys are saved for ayder reload. Exit status 3: the directory is damaged, and nothing was changed.",
     arguments: [
       { name: "dir", summary: "The data directory of a stopped node.", completes: "directory" },
     ],

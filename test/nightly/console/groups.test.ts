@@ -95,14 +95,14 @@ describe.if(hasTools("chromium"))("the console's groups, in Chromium", () => {
     await api("/broker/groups/mail/send/reset", { to: { offset: 20 } });
     await open("groups/mail/send", async (page) => {
       await button(page, "Delete group").click();
-      await question(page, "Delete group").getByText("reads 20 records again").waitFor();
+      await question(page, "Delete group").getByText("reads up to 20 records again").waitFor();
       await button(page, "Cancel").click();
       await button(page, "Reset offsets").click();
       await page.getByLabel("Continues with").selectOption("latest");
-      await page.getByText("skips 30 records").waitFor();
+      await page.getByText("skips up to 30 records").waitFor();
       await api("/broker/topics/mail/produce", "x");
       await button(page, "Reset group").click();
-      await question(page, "Reset group").getByText("skips 31 records").waitFor();
+      await question(page, "Reset group").getByText("skips up to 31 records").waitFor();
       await photograph(page, "reset-question");
     });
   });

@@ -230,7 +230,7 @@ describe.if(hasTools("chromium"))("groups and queues in the console", () => {
         await press("link", "stock/eu", page);
         await press("button", "Reset offsets", page);
         await page.getByLabel("Continues with").selectOption("latest");
-        await page.getByText("reads 0 records again and skips 200 records").waitFor();
+        await page.getByText("reads no records again and skips up to 200 records").waitFor();
         await page.screenshot({ path: artefact(`console-reset-${options.colorScheme}.png`) });
         expect((await api("groups/inventory/stock%2Feu")).lag).toBe(200);
         await confirm("Reset group");

@@ -94,15 +94,39 @@ describe.if(hasTools("chromium"))("the forms of the console's topics, in Chromiu
       await button(page, "Delete records").click();
       await page.getByLabel("Before offset").fill("2");
       await button(page, "Delete").click();
-      await page.getByText("This deletes 2 records of partition 0").waitFor();
+      await page.getByText("This deletes up to 2 records of partition 0").waitFor();
       await page.evaluate("location.hash = '#/topics/full?tab=settings'");
       await button(page, "Delete topic").click();
-      await page.getByText("with 3 records, 2 groups, 1 queue and 1 schedule.").waitFor();
+      await page.getByText("with up to 3 records, 2 groups, 1 queue and 1 schedule.").waitFor();
       await photograph(page, "delete-topic");
       await page.evaluate("location.hash = '#/topics/full.dead?tab=settings'");
       await page.getByRole("heading", { name: "full.dead" }).waitFor();
       await button(page, "Delete topic").click();
       await page.getByText("It is the dead-letter topic of 1 queue").waitFor();
+    });
+  });
+
+  test("the question before a shorter retention counts what is beyond it", async () => {
+    await create("aging", 3);
+    const write = (partition, lines) =>
+      api(`/broker/topics/aging/produce-ndjson?partition=${partition}`, lines);
+    await write(0, `${"x".repeat(100)}\n`.repeat(3));
+    await write(1, `${"x".repeat(100)}\n`.repeat(4));
+    await open("topics/aging?tab=settings", async (page) => {
+      const asks = async (text) => {
+        await button(page, "Save retention").click();
+        await page.getByRole("dialog").getByText(text).waitFor();
+        await photograph(page, "retention-question");
+        await button(page, "Cancel").click();
+      };
+      await page.getByLabel("Keep records for").fill("36500 d");
+      await asks("The topic has no records of that age.");
+      await page.getByLabel("Keep records for").fill("1 ms");
+      await asks("The topic has up to 7 records of that age.");
+      await page.getByLabel("Most per partition").fill("250 B");
+      const { topics } = await api("/broker/topics?brief=1");
+      const { bytes } = topics.find(({ topic }) => topic === "aging");
+      await asks(`The topic has ${bytes - 2 * 250} B too much, in 2 partitions.`);
     });
   });
 

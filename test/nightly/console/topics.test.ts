@@ -329,7 +329,7 @@ describe.if(hasTools("chromium"))("the console's topics, in Chromium", () => {
       await page.getByLabel("Before offset").fill("2");
       await button(page, "Delete").click();
       await agree("Delete");
-      await page.getByText("Deleted 2 records").waitFor();
+      await page.getByText("Deleted up to 2 records").waitFor();
       await link(page, "Settings").click();
       await button(page, "Delete topic").click();
       await agree("Delete topic");

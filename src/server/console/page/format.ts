@@ -17,6 +17,10 @@ export const short = (value: number): string => SHORT.format(Math.round(value * 
 export const counted = (count: number, one: string, many = `${one}s`): string =>
   `${whole(count)} ${count === 1 ? one : many}`;
 
+/** The records of so many offsets. Compaction and aborted transactions leave offsets without one, which the node does not count. */
+export const recordsIn = (offsets: number): string =>
+  offsets === 0 ? "no records" : `up to ${counted(offsets, "record")}`;
+
 function inUnits(value: number, units: readonly (readonly [string, number])[]): string {
   const [name, size] = units.findLast(([, from]) => value >= from) ?? units[0] ?? ["", 1];
   const shown = value / size;

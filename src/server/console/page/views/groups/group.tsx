@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { go, href } from "../../address.ts";
-import { counted, duration, whole } from "../../format.ts";
+import { duration, recordsIn, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { named, sentenceOf } from "../../names.ts";
 import { path } from "../../node.ts";
@@ -151,7 +151,7 @@ const DeleteGroup = (name: GroupName): VNode => (
     needs="admin"
     warning={async () => {
       const { again } = await effectOf(name, { to: "earliest" });
-      return `The offsets of ${named(name.group)} in ${named(name.topic)} are deleted. If the group comes back, it starts at the first record and reads ${counted(again, "record")} again.`;
+      return `The offsets of ${named(name.group)} in ${named(name.topic)} are deleted. If the group comes back, it starts at the first record and reads ${recordsIn(again)} again.`;
     }}
     call={() => ({ method: "DELETE", path: groupPath(name) })}
     done={() => {

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Call } from "../../../../../client/client/mod.ts";
-import { counted } from "../../format.ts";
+import { counted, recordsIn } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";
 import { named } from "../../names.ts";
 import { ask, codeOf, type Fields, path, withJson, wordsOf } from "../../node.ts";
@@ -47,7 +47,7 @@ function resetCall(name: GroupName, values: Values, more: object = {}): Call {
   });
 }
 
-/** Counts what a reset would do, by its dry run and by one that goes to the first record. */
+/** Counts the offsets that a reset would move over, by its dry run and by one that goes to the first record. */
 export async function effectOf(
   name: GroupName,
   values: Values,
@@ -72,7 +72,7 @@ async function effectInWords(
   signal?: AbortSignal,
 ): Promise<string> {
   const { again, skipped } = await effectOf(name, values, signal);
-  return `The group reads ${counted(again, "record")} again and skips ${counted(skipped, "record")}.`;
+  return `The group reads ${recordsIn(again)} again and skips ${recordsIn(skipped)}.`;
 }
 
 async function warningOf(name: GroupName, values: Values): Promise<string> {

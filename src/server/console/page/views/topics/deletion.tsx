@@ -2,10 +2,10 @@
 
 import type { VNode } from "preact";
 import { go } from "../../address.ts";
-import { counted } from "../../format.ts";
+import { counted, recordsIn } from "../../format.ts";
 import { allGroups } from "../../groups.ts";
 import { named } from "../../names.ts";
-import { ask, askAll, path } from "../../node.ts";
+import { ask, askAll, type Fields, path } from "../../node.ts";
 import { Action } from "../../parts/action.tsx";
 import { Card } from "../../parts/layout.tsx";
 import type { QueueInfo } from "../../replies.ts";
@@ -22,10 +22,12 @@ async function lossesOf(topic: string): Promise<string> {
     askAll<QueueInfo>("/broker/queues", "queues"),
     askAll(`${route}/schedules`, "schedules"),
   ]);
-  const records: number[] = shown.partition_details.map(recordsOf);
-  const total = records.reduce((sum, count) => sum + count, 0);
+  const total = shown.partition_details.reduce(
+    (sum: number, one: Fields) => sum + recordsOf(one) + (one.open_transaction?.held_records ?? 0),
+    0,
+  );
   const lost = LIST.format([
-    counted(total, "record"),
+    recordsIn(total),
     counted(groups.length, "group"),
     counted(queues.filter((queue) => queue.topic === topic).length, "queue"),
     counted(schedules.length, "schedule"),

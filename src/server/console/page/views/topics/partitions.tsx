@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { href } from "../../address.ts";
-import { counted, size, whole } from "../../format.ts";
+import { counted, recordsIn, size, whole } from "../../format.ts";
 import { groupsCall } from "../../groups.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, path, withJson } from "../../node.ts";
@@ -10,6 +10,7 @@ import { FormButton } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Badge, Bar, Card, Empty, Shown } from "../../parts/layout.tsx";
 import { Pager, Table } from "../../parts/table.tsx";
+import { isCompacted } from "./note.ts";
 
 /** The number of readable offsets of a partition that are not aborted. */
 export const recordsOf = ({
@@ -18,7 +19,7 @@ export const recordsOf = ({
   aborted = 0,
 }: Fields): number => next - start - aborted;
 
-const recordsBefore = (partition: Fields, offset: number): number =>
+const offsetsBefore = (partition: Fields, offset: number): number =>
   partition === undefined
     ? 0
     : Math.max(0, Math.min(offset, partition.next_offset) - partition.start_offset);
@@ -36,9 +37,9 @@ const DeleteRecords = ({ topic }: { readonly topic: Fields }): VNode => (
       })
     }
     warning={({ partition, offset }) =>
-      `This deletes ${counted(recordsBefore(topic.partition_details[Number(partition)], Number(offset)), "record")} of partition ${partition}: all before offset ${offset}, also those that a group has not read.`
+      `This deletes ${recordsIn(offsetsBefore(topic.partition_details[Number(partition)], Number(offset)))} of partition ${partition}: all before offset ${offset}, also those that a group has not read.`
     }
-    done={({ deleted_count: count }) => `Deleted ${counted(count, "record")}`}
+    done={({ deleted_count: count }) => `Deleted ${recordsIn(count)}`}
   >
     <Field label="Partition" name="partition" type="number" value={0} isRequired />
     <Field
@@ -135,7 +136,11 @@ export function Partitions({ topic }: { readonly topic: Fields }): VNode {
               isMinor: true,
               cell: (one) => <Bar share={recordsOf(one) / most} />,
             },
-            { label: "Records", kind: "number", cell: (one) => whole(recordsOf(one)) },
+            {
+              label: isCompacted(topic) ? "Offsets" : "Records",
+              kind: "number",
+              cell: (one) => whole(recordsOf(one)),
+            },
             { label: "Size", kind: "number", isMinor: true, cell: ({ bytes }) => size(bytes) },
             { label: "First offset", kind: "number", cell: (one) => whole(one.start_offset) },
             { label: "Next offset", kind: "number", cell: (one) => whole(one.next_offset) },

@@ -1,6 +1,6 @@
 // The retention of a topic in words, and its limits as a user types them: `7 d`, `1.5 GiB`.
 
-import { duration, inWords, size } from "../../format.ts";
+import { duration, size } from "../../format.ts";
 
 /** The limit that stands for none, even if there is a rule for all topics. */
 export const UNLIMITED = Number.MAX_SAFE_INTEGER;
@@ -75,12 +75,6 @@ export const inEffect = (
   limit: Limit,
   own: number = topic.retention[limit],
 ): number => own || topic.default_retention?.[limit] || UNLIMITED;
-
-/** What a limit deletes, for a question. */
-export const lossOf = (limit: Limit, value: number): string =>
-  limit === "ttl_ms"
-    ? `Records older than ${inWords(value)} are deleted`
-    : `The oldest records beyond ${size(value)} per partition are deleted`;
 
 /** How long, and how much, a topic keeps. */
 export function keptOf(topic: Ruled): readonly string[] {

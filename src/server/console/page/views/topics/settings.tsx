@@ -2,9 +2,9 @@
 
 import type { VNode } from "preact";
 import type { Call } from "../../../../../client/client/mod.ts";
-import { counted } from "../../format.ts";
+import { counted, inWords, recordsIn, size } from "../../format.ts";
 import { named } from "../../names.ts";
-import { type Fields, path, withJson } from "../../node.ts";
+import { ask, type Fields, path, withJson } from "../../node.ts";
 import { Form, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
@@ -15,7 +15,6 @@ import {
   isDeleting,
   keptOf,
   type Limit,
-  lossOf,
   parsed,
   typed,
   UNLIMITED,
@@ -27,7 +26,28 @@ interface Props {
 
 const LIMITS = { ttl_ms: "retention.ms", max_bytes: "retention.bytes" } as const;
 
-const AT_ONCE = "at once, and also if a group has not read them.";
+/** The API takes durations of up to nine digits. That many seconds are over 30 years. */
+const AGE_S_MAX = 999_999_999;
+
+/** What a limit deletes, and how much of that the topic has now. */
+async function lossOf({ topic }: Fields, limit: Limit, value: number): Promise<string> {
+  const route = path`/broker/topics/${topic}`;
+  const deleted = `are deleted from ${named(topic)} at once, and also if a group has not read them.`;
+  if (limit === "ttl_ms") {
+    const age = `${Math.min(value / 1000, AGE_S_MAX)}s`;
+    const { older } = await ask({ path: `${route}/messages?order=oldest&limit=1&time=${age}` });
+    return `Records older than ${inWords(value)} ${deleted} The topic has ${recordsIn(older)} of that age.`;
+  }
+  const excesses: number[] = (await ask({ path: route })).partition_details
+    .map(({ bytes }: Fields) => bytes - value)
+    .filter((excess: number) => excess > 0);
+  const total = excesses.reduce((sum, excess) => sum + excess, 0);
+  return `The oldest records beyond ${size(value)} per partition ${deleted} The topic has ${size(total)} too much, in ${counted(excesses.length, "partition")}.`;
+}
+
+/** The question about some losses; undefined if there is none. */
+const questionOf = async (losses: (string | Promise<string>)[]): Promise<string | undefined> =>
+  (await Promise.all(losses)).join(" ") || undefined;
 
 /** Unlike `/broker/retention`, this call does not create a topic that was deleted meanwhile. */
 const configure = ({ topic }: Fields, settings: object): Call =>
@@ -45,12 +65,13 @@ function Retention({ topic }: Props): VNode {
         edited(values).map((limit) => [LIMITS[limit], settingOf(parsed(limit, values[limit]))]),
       ),
     );
-  const warning = (values: Values): string | undefined =>
-    edited(values)
-      .map((limit) => [limit, inEffect(topic, limit, parsed(limit, values[limit]))] as const)
-      .filter(([limit, value]) => value < inEffect(topic, limit))
-      .map(([limit, value]) => `${lossOf(limit, value)} from ${named(topic.topic)}, ${AT_ONCE}`)
-      .join(" ") || undefined;
+  const warning = (values: Values): Promise<string | undefined> =>
+    questionOf(
+      edited(values)
+        .map((limit) => [limit, inEffect(topic, limit, parsed(limit, values[limit]))] as const)
+        .filter(([limit, value]) => value < inEffect(topic, limit))
+        .map(([limit, value]) => lossOf(topic, limit, value)),
+    );
   const field = (limit: Limit, label: string, like: string): VNode => (
     <Field
       key={`${limit} ${topic.retention[limit]}`}
@@ -133,10 +154,10 @@ function changesOf(before: Values, { others = "", ...own }: Values): Record<stri
 const COMPACTION_TIMES = ["min.compaction.lag.ms", "max.compaction.lag.ms", "delete.retention.ms"];
 
 /** What a change of the settings deletes; undefined if nothing. */
-function lossesOf(topic: Fields, values: Values): string | undefined {
+function lossesOf(topic: Fields, values: Values): Promise<string | undefined> {
   const settings: Values = topic.settings ?? {};
   const [before, after] = [settings["cleanup.policy"], values["cleanup.policy"] || undefined];
-  const losses: string[] = [];
+  const losses: (string | Promise<string>)[] = [];
   if (isCompacting(after) && !isCompacting(before))
     losses.push(
       `The topic ${named(topic.topic)} keeps only the last record of each key: all earlier ones are deleted. It can never have a queue or take dead letters again, even if you switch back.`,
@@ -152,9 +173,9 @@ function lossesOf(topic: Fields, values: Values): string | undefined {
     losses.push(`Retention begins to delete the old records of ${named(topic.topic)}.`);
     for (const limit of Object.keys(LIMITS) as Limit[])
       if (inEffect(topic, limit) < UNLIMITED)
-        losses.push(`${lossOf(limit, inEffect(topic, limit))} ${AT_ONCE}`);
+        losses.push(lossOf(topic, limit, inEffect(topic, limit)));
   }
-  return losses.join(" ") || undefined;
+  return questionOf(losses);
 }
 
 function Others({ topic }: Props): VNode {

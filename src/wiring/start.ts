@@ -217,13 +217,12 @@ function createHttp(
   },
   metrics: ReturnType<typeof lazyMetrics>,
 ): HttpServer {
-  const textOf = (kind: "node" | "cluster") => async (): Promise<string> =>
-    serving.broker === WAITING_BROKER ? "" : (await metrics())[kind].text();
   return new HttpServer(serving, {
     ...deps,
     version: BUILD.version,
-    metricsText: textOf("node"),
-    haMetricsText: textOf("cluster"),
+    async *metricsOf(kind) {
+      if (serving.broker !== WAITING_BROKER) yield* (await metrics())[kind].parts();
+    },
     findListener: (port) => Listener.find(port),
   });
 }

@@ -40,10 +40,7 @@ import { Waiters } from "./waiters.ts";
 
 /** What an HTTP server is created from, besides the parts that all listeners share. */
 interface HttpOptions
-  extends Pick<
-    HttpServices,
-    "logger" | "version" | "metricsText" | "haMetricsText" | "peers" | "monitor"
-  > {
+  extends Pick<HttpServices, "logger" | "version" | "metricsOf" | "peers" | "monitor"> {
   /** Finds the socket that listens on a port. Without it, connections are neither counted nor limited. */
   readonly findListener?: (port: number) => ListenerPort | undefined;
   /** Records which request started last, for the report of the event-loop watchdog. */

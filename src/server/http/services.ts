@@ -51,14 +51,15 @@ export interface RouteServices
   };
 }
 
+/** Whose metrics a scrape shows. */
+export type MetricsKind = "node" | "cluster";
+
 /** The objects that all HTTP routes share. */
 export interface HttpServices extends ServingDependencies, BodyServices {
   readonly logger: Logger;
   readonly version: string;
-  /** Renders the Prometheus text of `/metrics`. */
-  readonly metricsText: () => Promise<string>;
-  /** Renders the Prometheus text of `/metrics_ha`, the cluster's metrics. */
-  readonly haMetricsText: () => Promise<string>;
+  /** Renders the Prometheus text of the node's metrics or of the cluster's, part by part. */
+  readonly metricsOf: (kind: MetricsKind) => AsyncIterable<string>;
   /** What replication knows about the other nodes; undefined while the node has no log. */
   readonly peers?: () => ReturnType<NodeProbe["cluster"]>["peers"] | undefined;
   readonly monitor: Monitor;

@@ -27,9 +27,9 @@ export function createHaMetrics(node: () => Pick<NodeProbe, "cluster">): Metrics
   for (const metric of [...nodeMetrics(read), ...peerMetrics(read)])
     registry.registerMetric(metric);
   return {
-    text: () => {
+    async *parts() {
       seen = undefined;
-      return registry.metrics();
+      yield await registry.metrics();
     },
   };
 }

@@ -1,4 +1,4 @@
-// The lag of every consumer group. There can be half a million, so it is rendered in steps, apart from the other series.
+// The lag of every consumer group. There can be half a million, so it is rendered part by part, as the scraper reads.
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Registry } from "prom-client";
@@ -25,6 +25,9 @@ function textOf(samples: readonly Sample[]): Promise<string> {
   return registry.metrics();
 }
 
+const linesOf = async (samples: readonly Sample[]): Promise<string> =>
+  (await textOf(samples)).replace(HEAD_LINES, "");
+
 /** Keeps the groups with the most lag that have at most so many partitions together, and returns the others. */
 function removeLesser(groups: GroupLag[], partitionsMax: number): GroupLag[] {
   groups.sort((one, other) => other.lag - one.lag);
@@ -37,23 +40,24 @@ function removeLesser(groups: GroupLag[], partitionsMax: number): GroupLag[] {
 }
 
 /** Renders the metric. @param partitionsMax How many series may name a partition. Each other group has its sum. */
-export async function groupLagText(
+export async function* groupLagParts(
   groups: Iterable<GroupLag>,
   partitionsMax: number,
-): Promise<string> {
+): AsyncIterable<string> {
+  yield `\n${await textOf([])}`;
   const leading: GroupLag[] = [];
-  let [sums, partitions] = ["", 0];
+  let partitions = 0;
   for (const group of groups) {
     leading.push(group);
     partitions += group.partitions.length + 1;
     if (partitions < STEP_PARTITIONS) continue;
     partitions = 0;
-    sums += (await textOf(removeLesser(leading, partitionsMax).map(inSum))).replace(HEAD_LINES, "");
+    yield await linesOf(removeLesser(leading, partitionsMax).map(inSum));
     await nextTurn();
   }
   const lesser = removeLesser(leading, partitionsMax).map(inSum);
   const details = leading.flatMap((group) =>
     group.partitions.length > 0 ? inDetail(group) : inSum(group),
   );
-  return `\n${await textOf([...details, ...lesser])}${sums}`;
+  yield await linesOf([...details, ...lesser]);
 }

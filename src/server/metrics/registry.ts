@@ -8,7 +8,7 @@ import type { NodeProbe } from "../../engine/broker/mod.ts";
 import type { HttpServer } from "../http/mod.ts";
 import type { KafkaStats } from "../kafka/mod.ts";
 import { type BucketSources, bucketMetrics } from "./bucket.ts";
-import { groupLagText } from "./group-lag.ts";
+import { groupLagParts } from "./group-lag.ts";
 import { hookMetrics } from "./hooks.ts";
 import { kafkaMetrics } from "./kafka.ts";
 import { memoryMetrics } from "./memory.ts";
@@ -41,8 +41,8 @@ export interface MetricsSources {
 
 /** Renders the text of a Prometheus scrape. */
 export interface Metrics {
-  /** Reads all counters, and returns them in the Prometheus text format. */
-  text(): Promise<string>;
+  /** Reads all counters, and yields them in the Prometheus text format. A part is made only when it is asked for. */
+  parts(): AsyncIterable<string>;
 }
 
 /** Limits on the number of Prometheus series that a node exports. */
@@ -86,13 +86,14 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...processMetrics(sources.every ?? ownTimer),
   ];
   for (const metric of metrics) registry.registerMetric(metric);
-  const text = async (): Promise<string> => {
-    // All series of a queue show the same moment.
-    queues = [...sources.node().queues()];
-    const others = await registry.metrics();
-    return others + (await groupLagText(sources.node().groups(), limits.groupsMax));
+  return {
+    async *parts() {
+      // All series of a queue show the same moment.
+      queues = [...sources.node().queues()];
+      yield await registry.metrics();
+      yield* groupLagParts(sources.node().groups(), limits.groupsMax);
+    },
   };
-  return { text };
 }
 
 /** Metrics of the processes that run queries, joins and SQL statements. */

@@ -80,8 +80,7 @@ export async function startHttpNode(
     monitor,
     logger,
     version,
-    metricsText: () => metrics.text(),
-    haMetricsText: () => haMetrics.text(),
+    metricsOf: (kind) => (kind === "node" ? metrics : haMetrics).parts(),
     findListener,
   });
   const clock = { wallMs: Date.now, monotonicMs: () => performance.now() };

@@ -1,17 +1,31 @@
 // The routes that Prometheus scrapes.
 
-import { succeed } from "../../../base/lib/result.ts";
+import { encodeText } from "../../../base/lib/bytes.ts";
 import { guarded } from "../guarded.ts";
-import type { Route, RouteDoc } from "../route.ts";
-import type { HttpServices } from "../services.ts";
+import { ChunkedReply } from "../reply/chunked-reply.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
+import type { HttpServices, MetricsKind } from "../services.ts";
 
-const HEADERS = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };
+const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
-/** Creates the metrics routes. They look up the functions that render the metrics at each scrape, because startup replaces them. */
+/** Streams a scrape, which has a line for each group: so it holds one part at a time, and that counts as an unread reply. */
+function scrape(services: HttpServices, { grant }: Call, kinds: MetricsKind[]): Promise<Outcome> {
+  const reply = new ChunkedReply(services, grant.scope, CONTENT_TYPE, false);
+  const send = async (): Promise<void> => {
+    for (const kind of kinds)
+      for await (const part of services.metricsOf(kind))
+        if (part !== "" && !(await reply.send(encodeText(part)))) return;
+    await reply.end(new Uint8Array());
+  };
+  send().catch((error: unknown) => reply.reject(error));
+  return reply.outcome;
+}
+
+/** Creates the metrics routes. */
 export const metricsRoutes = (services: HttpServices): readonly Route[] => {
   const serve = (
     doc: Pick<RouteDoc, "path" | "id" | "summary">,
-    text: () => Promise<string>,
+    kinds: MetricsKind[],
     // A scrape without a token is refused whole: with a part of the series, it would succeed while its alerts stay silent.
     isOpen = services.config.isMetricsOpen,
   ): Route =>
@@ -26,20 +40,19 @@ export const metricsRoutes = (services: HttpServices): readonly Route[] => {
         isForWholeNode: true,
         reply: "text/plain",
       },
-      async () => succeed(new Response(await text(), { headers: HEADERS })),
+      (call) => scrape(services, call, kinds),
     );
   return [
-    serve(
-      { path: "/metrics", id: "metrics", summary: "Show metrics in Prometheus text format" },
-      () => services.metricsText(),
-    ),
+    serve({ path: "/metrics", id: "metrics", summary: "Show metrics in Prometheus text format" }, [
+      "node",
+    ]),
     serve(
       {
         path: "/metrics_ha",
         id: "haMetrics",
         summary: "Show metrics of the cluster in Prometheus text format",
       },
-      () => services.haMetricsText(),
+      ["cluster"],
       services.config.isHaMetricsOpen,
     ),
     // `/metrics` does not get the cluster's series: a Prometheus that scrapes both paths would count them twice.
@@ -49,7 +62,7 @@ export const metricsRoutes = (services: HttpServices): readonly Route[] => {
         id: "allMetrics",
         summary: "Show metrics of the node and of the cluster in Prometheus text format",
       },
-      async () => (await services.metricsText()) + (await services.haMetricsText()),
+      ["node", "cluster"],
     ),
   ];
 };

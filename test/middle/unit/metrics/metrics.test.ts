@@ -8,6 +8,7 @@ import { LoopTrace } from "../../../../src/base/lib/loop-trace.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import { NodeProbe } from "../../../../src/engine/broker/mod.ts";
 import { RouteStats } from "../../../../src/server/http/stats.ts";
+import { groupLagParts } from "../../../../src/server/metrics/group-lag.ts";
 import {
   type ClusterNumbers,
   createHaMetrics,
@@ -65,7 +66,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
     traffic: () => ({ recordsIn: 1, bytesIn: 10, recordsOut: 2, bytesOut: 20 }),
   };
   const node = Object.assign(newProbe(), changes);
-  return createMetrics(
+  const metrics = createMetrics(
     {
       version: "0.0.0",
       http: { probe: http },
@@ -75,8 +76,11 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
       memoryPlan: { limitBytes: 1e9, shares: { replies: 6 } },
     },
     LIMITS,
-  ).text();
+  );
+  return textOf(metrics);
 }
+
+const textOf = async (metrics) => (await Array.fromAsync(metrics.parts())).join("");
 
 /** The text of `/metrics_ha` of a node with two peers. */
 function clusterText(changes: Partial<ClusterNumbers> = {}): Promise<string> {
@@ -99,7 +103,7 @@ function clusterText(changes: Partial<ClusterNumbers> = {}): Promise<string> {
   ];
   const known = { term: 3, commitIndex: 100, leaderUrl: "http://127.0.0.1:1109" };
   const numbers = { ...newProbe().cluster(), ...known, peers, ...changes };
-  return createHaMetrics(() => ({ cluster: () => numbers })).text();
+  return textOf(createHaMetrics(() => ({ cluster: () => numbers })));
 }
 
 test("every metric has a help text, a type and a row in the reference", async () => {
@@ -258,8 +262,8 @@ test("each scrape reads the cluster state once, and never uses an old one", asyn
     },
   }));
 
-  expect(await metrics.text()).toContain("ramforge_ha_term 1\n");
-  expect(await metrics.text()).toContain("ramforge_ha_term 2\n");
+  expect(await textOf(metrics)).toContain("ramforge_ha_term 1\n");
+  expect(await textOf(metrics)).toContain("ramforge_ha_term 2\n");
 });
 
 test.if(hasTools("promtool"))("promtool reports no errors", async () => {
@@ -332,4 +336,19 @@ test("the Grafana dashboard is up to date, and uses only existing metrics", asyn
     expr: query.replaceAll("$__rate_interval", "5m"),
   }));
   await expectAccepted("rules", JSON.stringify({ groups: [{ name: "dashboard", rules }] }));
+});
+
+test("the lag of many groups is rendered in small parts, each only when it is asked for", async () => {
+  let made = 0;
+  function* groups() {
+    for (; made < 20_000; made++)
+      yield { topic: "t", group: `g${made}`, lag: 1, partitions: [{ partition: 0, lag: 1 }] };
+  }
+  let shown = 0;
+  for await (const part of groupLagParts(groups(), 500)) {
+    shown += part.match(/^ayder_group_lag_records\{/gm)?.length ?? 0;
+    expect(part.length).toBeLessThan(100_000);
+    expect(made - shown).toBeLessThanOrEqual(500);
+  }
+  expect(shown).toBe(20_000);
 });

@@ -1,4 +1,4 @@
-// Tests the rules by which queries compare values. docs/guides/queries.md contains the same table.
+// Tests the rules by which queries compare values. docs/guides/queries.md has a table of them.
 
 import { describe, expect, test } from "bun:test";
 import {

@@ -3,7 +3,6 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
-import { ERROR_CODES } from "../../src/base/model/errors.ts";
 import { anchor } from "../../src/server/manual/anchor.ts";
 
 /** The code that must not read a clock, use random numbers, do I/O or wait. */
@@ -310,10 +309,5 @@ describe("documents", () => {
       }
     }
     expect(wrong).toEqual([]);
-  });
-
-  test("every error code has a heading in the reference", async () => {
-    const reference = await textOf("docs/reference/errors.md");
-    expect(ERROR_CODES.filter((code) => !reference.includes(`\n## ${code}\n`))).toEqual([]);
   });
 });

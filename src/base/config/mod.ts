@@ -9,7 +9,7 @@ export {
 } from "./bucket.ts";
 export { advertisedUrl, type ClusterConfig, insecureReason } from "./cluster.ts";
 export { containerLimits } from "./container.ts";
-export { describeConfig, describeFlags, describeSettings } from "./describe.ts";
+export { describeFlags, describeSettings } from "./describe.ts";
 export type { ConfigNotice, ConfigProblem } from "./findings.ts";
 export { GENERATED_TOKEN_FILE, generatedTokenHint } from "./generated-token.ts";
 export type { Hook } from "./hooks.ts";

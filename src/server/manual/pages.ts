@@ -59,7 +59,7 @@ const entry = (path: string, title: string, text: string): Page => ({
   path,
   title,
   file: `docs/${path}.md`,
-  // The search and `ayder docs` would show the comments around generated figures.
+  // The search and `ayder docs` would show the comments around generated parts.
   markdown: text.replace(/^<!--.*-->\n/gm, ""),
 });
 

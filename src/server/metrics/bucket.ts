@@ -40,11 +40,14 @@ export function bucketMetrics(bucket: BucketSources | undefined): Metric[] {
       "Time for which a checkpoint has been due.",
       one(({ checkpointLateMs }) => checkpointLateMs / 1000),
     ),
-    gauges("ayder_bucket_failing", "1: this work keeps failing, with the service's code.", () =>
-      Array.from(bucket?.status.failures ?? [], ([work, { code }]) => ({
-        value: 1,
-        labels: { work, code },
-      })),
+    gauges(
+      "ayder_bucket_failing",
+      "1 for each work that keeps failing, with the service's code.",
+      () =>
+        Array.from(bucket?.status.failures ?? [], ([work, { code }]) => ({
+          value: 1,
+          labels: { work, code },
+        })),
     ),
     gauges("ayder_bucket_archived_packs", "Packs that cannot be read at once.", () =>
       Array.from(bucket?.status.archivedPacks ?? [], ([name, value]) => ({
@@ -82,13 +85,16 @@ export function bucketMetrics(bucket: BucketSources | undefined): Metric[] {
       "1: the leader leaves out deletions until an operator names the owner of a folder.",
       one(({ isContested, unclearFolders }) => Number(isContested || unclearFolders.length > 0)),
     ),
-    counters("ayder_bucket_requests_total", "Requests to the bucket.", () =>
-      Array.from(bucket?.counts.requests ?? [], ([name, value]) => {
-        const [operation = "", outcome = ""] = name.split(" ");
-        return { value, labels: { operation, outcome } };
-      }),
+    counters(
+      "ayder_bucket_requests_total",
+      "Requests to the bucket, by operation and outcome.",
+      () =>
+        Array.from(bucket?.counts.requests ?? [], ([name, value]) => {
+          const [operation = "", outcome = ""] = name.split(" ");
+          return { value, labels: { operation, outcome } };
+        }),
     ),
-    counters("ayder_bucket_bytes_total", "Bytes that went to and came from the bucket.", () =>
+    counters("ayder_bucket_bytes_total", "Bytes sent to and from the bucket, by direction.", () =>
       Object.entries(bucket?.counts.bytes ?? {}).map(([direction, value]) => ({
         value,
         labels: { direction },

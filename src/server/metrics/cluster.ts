@@ -1,5 +1,5 @@
 // The Prometheus series of `/metrics_ha`: the cluster as one node sees it. Names that begin with `ramforge_` belong to the published
-// interface and must not change. `docs/reference/metrics.md` lists all series, and a test checks that list.
+// interface and must not change. The reference lists all series with their help texts.
 
 import { type Metric, Registry } from "prom-client";
 import type { NodeProbe } from "../../engine/broker/mod.ts";
@@ -131,13 +131,16 @@ const peerMetrics = (read: () => ClusterNumbers): readonly Metric[] => [
     "1 while there is a connection to the node.",
     perPeer(read, (peer) => flag(peer.isConnected)),
   ),
-  gauges("ayder_ha_peer_state", "1 for the state in which the leader replicates to the node.", () =>
-    read().peers.flatMap((peer) =>
-      PEER_STATES.map((state) => ({
-        value: flag(peer.state === state),
-        labels: { peer: peer.nodeId, state },
-      })),
-    ),
+  gauges(
+    "ayder_ha_peer_state",
+    "1 for the state in which the leader replicates to the node: probe, replicate or snapshot (files).",
+    () =>
+      read().peers.flatMap((peer) =>
+        PEER_STATES.map((state) => ({
+          value: flag(peer.state === state),
+          labels: { peer: peer.nodeId, state },
+        })),
+      ),
   ),
   gauges(
     "ayder_ha_peer_match_index",

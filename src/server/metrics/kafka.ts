@@ -21,10 +21,10 @@ export const kafkaMetrics = (stats: KafkaStats | undefined): Metric[] => [
     "Connections that wait for memory, the log, a rate limit or their turn.",
     () => stats?.waiting ?? 0,
   ),
-  counters("ayder_kafka_requests_total", "Requests of Kafka clients.", () =>
+  counters("ayder_kafka_requests_total", "Requests of Kafka clients, by api.", () =>
     labelled("api", stats?.requests),
   ),
-  counters("ayder_kafka_relayed_requests_total", "Requests passed to the leader.", () =>
+  counters("ayder_kafka_relayed_requests_total", "Admin requests passed on, by outcome.", () =>
     labelled("outcome", stats?.relayed),
   ),
   counters("ayder_kafka_refused_batches_total", "Batches that got an error, by its number.", () =>
@@ -32,7 +32,7 @@ export const kafkaMetrics = (stats: KafkaStats | undefined): Metric[] => [
   ),
   counters(
     "ayder_kafka_produced_records_total",
-    "Records of valid batches, by the form that they get in the log.",
+    "Records of valid batches, by their form in the log: whole or converted.",
     () => labelled("form", stats?.forms),
   ),
   counter(
@@ -50,13 +50,17 @@ export const kafkaMetrics = (stats: KafkaStats | undefined): Metric[] => [
     "Bytes of fetched records that were already converted for another reader.",
     () => stats?.sharedBytes ?? 0,
   ),
-  counters("ayder_kafka_logins_total", "Logins and renewals that succeeded.", () =>
+  counters("ayder_kafka_logins_total", "Logins and renewals that succeeded, by mechanism.", () =>
     labelled("mechanism", stats?.logins.accepted),
   ),
-  counters("ayder_kafka_failed_logins_total", "Logins and renewals that failed.", () =>
-    labelled("mechanism", stats?.logins.refused),
+  counters(
+    "ayder_kafka_failed_logins_total",
+    "Logins and renewals that failed, by mechanism.",
+    () => labelled("mechanism", stats?.logins.refused),
   ),
-  counters("ayder_kafka_closed_connections_total", "Connections that the node closed.", () =>
-    labelled("reason", stats?.closed),
+  counters(
+    "ayder_kafka_closed_connections_total",
+    "Connections that the node closed, by reason.",
+    () => labelled("reason", stats?.closed),
   ),
 ];

@@ -28,7 +28,7 @@ export const memoryMetrics = ({
   bucket,
   memoryPlan,
 }: MemorySources): Metric[] => [
-  gauges("ayder_memory_bytes", "Memory by use.", () => {
+  gauges("ayder_memory_bytes", "Memory by owner; other is the runtime and its garbage.", () => {
     const { replyBytes, inflightBytes, decodedBytes, queries } = http.probe;
     const { nodeBytes, bytes } = queries.memory();
     const { cacheBytes = 0, roundBytes = 0, backupBytes = 0 } = bucket?.status ?? {};
@@ -45,18 +45,21 @@ export const memoryMetrics = ({
     const other = Object.values(counted).reduce((rest, owned) => rest - owned, nodeBytes);
     return byOwner({ ...counted, other: Math.max(0, other), queries: bytes });
   }),
-  gauges("ayder_memory_allowed_bytes", "Memory that each use can reach.", () =>
+  gauges("ayder_memory_allowed_bytes", "Memory that each owner can reach.", () =>
     byOwner({ ...memoryPlan.shares, queries: http.probe.queries.memory().bytesMax }),
   ),
   gauge("ayder_memory_used_bytes", "Private memory of the node and its query processes.", () => {
     const { nodeBytes, bytes } = http.probe.queries.memory();
     return nodeBytes + bytes;
   }),
-  counters("ayder_memory_gate_steps_total", "Steps of large work, by what became of them.", () =>
-    Object.entries(http.probe.memoryGate.counts).map(([event, value]) => ({
-      value,
-      labels: { event },
-    })),
+  counters(
+    "ayder_memory_gate_steps_total",
+    "Steps of large work, by event: begun, delayed or refused.",
+    () =>
+      Object.entries(http.probe.memoryGate.counts).map(([event, value]) => ({
+        value,
+        labels: { event },
+      })),
   ),
   gauge(
     "ayder_memory_gate_waiting",
@@ -70,12 +73,12 @@ export const memoryMetrics = ({
   ),
   counter(
     "ayder_gc_pause_seconds_total",
-    "The time that they have stopped it.",
+    "The time of those collections.",
     () => (collector()?.counts.pausedMs ?? 0) / 1000,
   ),
   gauge(
     "ayder_gc_pause_max_seconds",
-    "The longest of them.",
+    "The longest of those collections.",
     () => (collector()?.counts.longestMs ?? 0) / 1000,
   ),
   counter(

@@ -13,12 +13,12 @@ const TOTALS: readonly [name: string, help: string, read: (queue: QueueSample) =
   ["ayder_queue_merged_total", "Jobs that a newer one has replaced.", (one) => one.merged],
   ["ayder_queue_forgotten_total", "Dead jobs that are kept nowhere.", (one) => one.forgotten],
   ["ayder_queue_runs_total", "Attempts that a worker has ended.", (one) => one.runs],
-  ["ayder_queue_run_seconds_total", "The time of those attempts.", (one) => one.runMs / 1000],
+  ["ayder_queue_run_seconds_total", "Time of the ended attempts.", (one) => one.runMs / 1000],
 ];
 
 /** The metrics of work queues. @param queues Returns the queues of the current scrape. */
 export const queueMetrics = (queues: () => readonly QueueSample[]) => [
-  gauges("ayder_queue_messages", "Unsettled messages of a work queue, by state.", () =>
+  gauges("ayder_queue_messages", "Unsettled messages, by state: ready, leased or delayed.", () =>
     perQueue(queues(), ({ ready, leased, delayed }) =>
       Object.entries({ ready, leased, delayed }).map(([state, value]) => ({
         value,
@@ -53,7 +53,7 @@ export const queueMetrics = (queues: () => readonly QueueSample[]) => [
   gauges("ayder_queue_stuck_seconds", "Longest time for which a job has not moved.", () =>
     perQueue(queues(), ({ stalledMs }) => [{ value: Math.floor(stalledMs / 1000), labels: {} }]),
   ),
-  gauges("ayder_queue_trouble", "1: a work queue cannot hand out or give up messages.", () =>
+  gauges("ayder_queue_trouble", "1: a queue cannot hand out or give up jobs, by reason.", () =>
     perQueue(queues(), ({ trouble }) =>
       trouble === undefined ? [] : [{ value: 1, labels: { reason: trouble } }],
     ),

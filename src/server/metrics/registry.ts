@@ -1,4 +1,4 @@
-// Defines all Prometheus series of the node. `docs/reference/metrics.md` lists them too, and a test checks that list.
+// Defines all Prometheus series of the node. The reference lists them with their help texts.
 
 import { Registry } from "prom-client";
 import type { MemoryPlan } from "../../base/config/mod.ts";
@@ -117,17 +117,21 @@ const queryMetrics = ({ http }: MetricsSources) => [
 ];
 
 const httpMetrics = ({ http }: MetricsSources) => [
-  counters("ayder_http_requests_total", "Requests answered.", function* samples() {
-    for (const { method, route, byStatus } of http.probe.routes) {
-      for (let status = 100; status < byStatus.length; status++) {
-        const value = byStatus[status] ?? 0;
-        if (value > 0) yield { value, labels: { method, route, status } };
+  counters(
+    "ayder_http_requests_total",
+    "Requests answered, by method, route and status.",
+    function* samples() {
+      for (const { method, route, byStatus } of http.probe.routes) {
+        for (let status = 100; status < byStatus.length; status++) {
+          const value = byStatus[status] ?? 0;
+          if (value > 0) yield { value, labels: { method, route, status } };
+        }
       }
-    }
-  }),
+    },
+  ),
   histograms(
     "ayder_http_request_duration_seconds",
-    "Time from the headers of a request to its reply.",
+    "Time from the headers of a request to its reply, by method and route.",
     1,
     function* read() {
       for (const { method, route, latency } of http.probe.routes) {
@@ -166,7 +170,7 @@ const httpMetrics = ({ http }: MetricsSources) => [
   ),
   counters(
     "ayder_http_forwarded_total",
-    "Requests that this node has sent to the leader, by result.",
+    "Requests sent to the leader, by result: answered, unreachable or unknown.",
     () =>
       Object.entries(http.probe.forwarded ?? {}).map(([result, value]) => ({
         value,
@@ -262,11 +266,14 @@ const groupMetrics = ({ node }: MetricsSources) => [
     "Ranges of offsets that belong to open and aborted transactions.",
     () => node().kafkaTransactions().ranges,
   ),
-  counters("ayder_kafka_transactions_total", "Ended transactions of Kafka producers.", () =>
-    Object.entries(node().kafkaTransactions().ended).map(([outcome, value]) => ({
-      value,
-      labels: { outcome },
-    })),
+  counters(
+    "ayder_kafka_transactions_total",
+    "Ended transactions of Kafka producers, by outcome.",
+    () =>
+      Object.entries(node().kafkaTransactions().ended).map(([outcome, value]) => ({
+        value,
+        labels: { outcome },
+      })),
   ),
   gauge(
     "ayder_group_memory_bytes",
@@ -275,7 +282,7 @@ const groupMetrics = ({ node }: MetricsSources) => [
   ),
   counter(
     "ayder_groups_expired_total",
-    "Groups that expired because they were not used, counted per partition, since the start.",
+    "Groups that expired because they were not used, counted per partition.",
     () => node().groupCounts().expired,
   ),
 ];
@@ -295,11 +302,7 @@ const keyMetrics = ({ node }: MetricsSources) => [
   ),
   gauge("ayder_key_tombstones", "Tombstones of deleted keys.", () => node().keys().tombstones),
   gauge("ayder_key_namespaces", "Namespaces of keys.", () => node().keys().namespaces),
-  counter(
-    "ayder_keys_expired_total",
-    "Keys that have expired since the start.",
-    () => node().keys().expired,
-  ),
+  counter("ayder_keys_expired_total", "Keys that have expired.", () => node().keys().expired),
 ];
 
 /** Metrics of the log files and their background maintenance. */
@@ -311,17 +314,15 @@ const logMetrics = ({ node, mapped }: MetricsSources) => [
   ),
   gauge(
     "ayder_retention_overdue_seconds",
-    "Longest time for which records have been readable past their ttl_ms.",
+    "Longest time for which records have been readable past their ttl_ms; a few seconds are normal.",
     () => node().log().overdueMs / 1000,
   ),
   gauges("ayder_disk_info", "How writes reach the disk; always 1.", () => [
     { value: 1, labels: { disk: node().log().disk } },
   ]),
-  counters(
-    "ayder_scrubbed_segments_total",
-    "Sealed segments verified by the scrub since the start.",
-    () => [{ value: node().log().scrubbed, labels: {} }],
-  ),
+  counters("ayder_scrubbed_segments_total", "Sealed segments verified by the scrub.", () => [
+    { value: node().log().scrubbed, labels: {} },
+  ]),
   gauge(
     "ayder_damaged_segments",
     "Files of the log with damaged records, which are not repaired yet.",
@@ -361,7 +362,7 @@ const logMetrics = ({ node, mapped }: MetricsSources) => [
   ),
   counter(
     "ayder_sorted_segments_total",
-    "Log files whose records were sorted by partition since the start.",
+    "Log files whose records were sorted by partition.",
     () => node().log().sorting.segments,
   ),
   gauge(
@@ -379,19 +380,15 @@ const logMetrics = ({ node, mapped }: MetricsSources) => [
     "Disk space that reclaiming is about to free.",
     () => node().log().reclaimableBytes,
   ),
-  counter(
-    "ayder_reclaim_runs_total",
-    "Reclaim runs since the start.",
-    () => node().log().reclaimRuns,
-  ),
+  counter("ayder_reclaim_runs_total", "Reclaim runs.", () => node().log().reclaimRuns),
   counter(
     "ayder_reclaimed_files_total",
-    "Files that reclaiming removed since the start.",
+    "Files that reclaiming removed.",
     () => node().log().reclaimedFiles,
   ),
   counter(
     "ayder_reclaimed_bytes_total",
-    "Bytes that reclaiming freed since the start.",
+    "Bytes that reclaiming freed.",
     () => node().log().reclaimedBytes,
   ),
   counter(
@@ -404,17 +401,17 @@ const logMetrics = ({ node, mapped }: MetricsSources) => [
 const compactionMetrics = ({ node }: MetricsSources) => [
   counter(
     "ayder_compaction_passes_total",
-    "Passes over the compacted topics since the start.",
+    "Passes over the compacted topics.",
     () => node().log().keys.passes,
   ),
   counter(
     "ayder_compaction_removed_records_total",
-    "Records of compacted topics that were removed since the start.",
+    "Records of compacted topics that were removed.",
     () => node().log().keys.records,
   ),
   counter(
     "ayder_compaction_removed_bytes_total",
-    "Bytes by which passes over the compacted topics shrank files since the start.",
+    "Bytes by which passes over the compacted topics shrank files.",
     () => node().log().keys.bytes,
   ),
   gauge(
@@ -429,7 +426,7 @@ const compactionMetrics = ({ node }: MetricsSources) => [
   ),
   gauges(
     "ayder_log_held_bytes",
-    "Bytes of the log that stay because a follower, a re-sync, the bucket or a watch has not read them.",
+    "Bytes of the log that stay for a holder: follower, transfer, bucket or watch.",
     () =>
       node()
         .holds()
@@ -449,17 +446,17 @@ const compressionMetrics = ({ node }: MetricsSources) => [
   ),
   counter(
     "ayder_compression_files_total",
-    "Files that were compressed since the start.",
+    "Files that were compressed.",
     () => node().log().compression.compressed,
   ),
   counter(
     "ayder_compression_skipped_files_total",
-    "Files that were left plain since the start, because they do not shrink.",
+    "Files that were left plain, because they do not shrink.",
     () => node().log().compression.incompressible,
   ),
   counter(
     "ayder_compression_failures_total",
-    "Compressions that a full disk or damage has ended since the start.",
+    "Compressions that a full disk or damage has ended.",
     () => node().log().compression.failed,
   ),
   counter(
@@ -499,7 +496,7 @@ const writeMetrics = ({ node }: MetricsSources) => [
   ),
   histograms(
     "ayder_turn_duration_seconds",
-    "Duration of each turn of the replica. All requests wait during a turn.",
+    "Duration of each turn of the replica. All requests wait during a turn, and one above 250 ms is logged as slow_turn.",
     1e-6,
     () => [{ histogram: node().log().turnMicros, labels: {} }],
   ),

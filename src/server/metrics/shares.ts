@@ -32,7 +32,7 @@ export function shareMetrics(shares: Shares): Metric[] {
     ),
     gauges(
       "ayder_share_allowed",
-      "That limit, or the lower one that the memory sets now.",
+      "The limit of a shared table, or the lower one that the memory sets now.",
       byTable(({ max }) => max),
     ),
     gauge(

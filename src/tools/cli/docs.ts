@@ -1,22 +1,25 @@
 // `ayder docs`: prints a page of the manual, or the sections that a search finds.
 
-import { describeConfig, describeSettings } from "../../base/config/mod.ts";
+import { describeSettings } from "../../base/config/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { PAGES_BY_NAME, search } from "../../server/manual/mod.ts";
 import type { Given } from "./parse.ts";
-import { describeCommands } from "./reference.ts";
 import { COMMANDS } from "./table.ts";
 import type { Output } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
 const SECTIONS_SHOWN = 8;
 
-/** The documentation pages that are generated from code, each as text and as data for `--json`. */
-const GENERATED: Readonly<
-  Record<string, { readonly text: () => string; readonly data: () => object }>
-> = {
-  configuration: { text: describeConfig, data: describeSettings },
-  "command-line": { text: describeCommands, data: () => COMMANDS },
+/** What the command prints: Markdown, or with `--json` data. */
+interface Printed {
+  readonly text: string;
+  readonly data: object;
+}
+
+/** The pages for which `--json` prints the table from which they are generated. */
+const TABLES: Readonly<Record<string, () => object>> = {
+  configuration: describeSettings,
+  "command-line": () => COMMANDS,
 };
 
 /** Runs the command. Throws `FatalError` if the words name no page, and no section has them. */
@@ -26,14 +29,14 @@ export function docs({ values, words }: Given<"docs">, { print, isTerminal }: Ou
   const { text, data } =
     markdown === undefined
       ? found(name)
-      : (GENERATED[name] ?? { text: () => markdown, data: () => ({ text: markdown }) });
-  if (values.json) print(JSON.stringify(inSnakeCase(data())));
-  else print(isTerminal ? Bun.markdown.ansi(text()).trimEnd() : text().trimEnd());
+      : { text: markdown, data: TABLES[name]?.() ?? { text: markdown } };
+  if (values.json) print(JSON.stringify(inSnakeCase(data)));
+  else print(isTerminal ? Bun.markdown.ansi(text).trimEnd() : text.trimEnd());
   return EXIT_CODES.ok;
 }
 
 /** The best sections for some words, each with the name by which the command prints its page. */
-function found(words: string): (typeof GENERATED)[string] {
+function found(words: string): Printed {
   const sections = search(words)
     .slice(0, SECTIONS_SHOWN)
     .map(({ link, heading, excerpt }) => ({
@@ -50,5 +53,5 @@ function found(words: string): (typeof GENERATED)[string] {
   const texts = sections.map(
     ({ page, heading, excerpt }) => `**${heading}** (\`ayder docs ${page}\`)\n\n${excerpt}`,
   );
-  return { text: () => texts.join("\n\n"), data: () => ({ sections }) };
+  return { text: texts.join("\n\n"), data: { sections } };
 }

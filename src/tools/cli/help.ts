@@ -31,7 +31,7 @@ export const summaryOf = ({ summary, actions }: Pick<Option, "summary" | "action
     : `For ${listOf(actions, "and")}: ${summary.charAt(0).toLowerCase()}${summary.slice(1)}`;
 
 /** The summary of an option or argument, with its choices, range and default. */
-export function explain(of: Option): string {
+function explain(of: Option): string {
   const { choices, range, fallback, variable, repeats } = of;
   const summary = summaryOf(of);
   const details: string[] = [];
@@ -44,7 +44,7 @@ export function explain(of: Option): string {
 }
 
 /** Formats a command-line option for the help text, as the user types it. */
-export const optionText = (name: string, { value }: Option): string =>
+const optionText = (name: string, { value }: Option): string =>
   value === undefined ? `--${name}` : `--${name} ${value}`;
 
 /** Formats a positional argument as the usage line shows it. */

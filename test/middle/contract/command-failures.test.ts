@@ -49,19 +49,6 @@ const expectUnusable = (
   wrapper: readonly string[] = [],
 ): Promise<void> => expectFailure(args, "data_unusable", says, wrapper);
 
-test("the documentation lists exactly the exit statuses of the program", async () => {
-  const document = await Bun.file(
-    join(import.meta.dir, "../../../docs/reference/exit-statuses.md"),
-  ).text();
-  const rows = [...document.matchAll(/^\| (\d+) \| `(\w+)` \|/gm)].map(
-    ([, status, reason]) => [reason ?? "", Number(status)] as const,
-  );
-
-  const { ok, ...reasons } = EXIT_CODES;
-  expect(document).toContain(`| ${ok} | stopped as asked`);
-  expect(rows).toEqual(Object.entries(reasons));
-});
-
 test.each(COMMANDS)("%s refuses an unknown option", async (name) => {
   const takesSettings = name === "check-config" || name === "healthcheck";
 

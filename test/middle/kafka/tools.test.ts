@@ -29,7 +29,6 @@ import { CODE } from "../../../src/server/kafka/codes.ts";
 import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../../src/server/kafka/session.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
-import { describeRequests, REFERENCE_FILE } from "../../support/kafka-reference.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
 import { createTopic, metrics } from "../../support/process/node-client.ts";
 
@@ -179,10 +178,6 @@ test("version 0 of DescribeConfigs tells which settings have their defaults", as
   );
   const changed = only(resources).settings.filter(({ isDefault }) => !isDefault);
   expect(changed).toMatchObject(settings);
-});
-
-test("the reference of requests is up to date: `npm run docs:kafka` writes it", async () => {
-  expect(await Bun.file(REFERENCE_FILE).text()).toBe(describeRequests());
 });
 
 test("ListConfigResources lists the types that are asked for", async () => {

@@ -1,4 +1,4 @@
-// The output of /metrics and /metrics_ha: complete, documented, and valid for Prometheus.
+// The output of /metrics and /metrics_ha: complete, and valid for Prometheus.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
@@ -105,21 +105,6 @@ function clusterText(changes: Partial<ClusterNumbers> = {}): Promise<string> {
   const numbers = { ...newProbe().cluster(), ...known, peers, ...changes };
   return textOf(createHaMetrics(() => ({ cluster: () => numbers })));
 }
-
-test("every metric has a help text, a type and a row in the reference", async () => {
-  const text = `${await nodeText()}\n${await clusterText()}`;
-  const reference = await Bun.file("docs/reference/metrics.md").text();
-
-  const printed = [...text.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map(
-    ([, name, type]) => `${name} ${type}`,
-  );
-  const documented = [...reference.matchAll(/^- `(\w+)`(?: \((\w+)\))?:/gm)].map(
-    ([, name = "", type]) => `${name} ${type ?? (name.endsWith("_total") ? "counter" : "gauge")}`,
-  );
-
-  expect(printed.sort()).toEqual(documented.sort());
-  for (const line of printed) expect(text).toContain(`# HELP ${line.split(" ")[0]} `);
-});
 
 test("the owners of memory add up to the total, and each is shown with what it may take", async () => {
   const text = await nodeText();

@@ -5,7 +5,6 @@ import { describe, expect, test } from "bun:test";
 import { helpOf, overview, usageOf } from "../../../../src/tools/cli/help.ts";
 import { allOptionsOf } from "../../../../src/tools/cli/lookup.ts";
 import { parseArguments, parseCommand, partArguments } from "../../../../src/tools/cli/parse.ts";
-import { describeCommands } from "../../../../src/tools/cli/reference.ts";
 import { COMMAND_LIST, type COMMANDS } from "../../../../src/tools/cli/table.ts";
 import { styleOf, tableOf } from "../../../../src/tools/cli/terminal.ts";
 import { problemLines } from "../../../../src/tools/program/mod.ts";
@@ -221,10 +220,6 @@ describe("help", () => {
     const without = COMMAND_LIST.filter(([, { options }]) => options["json"] === undefined);
 
     expect(without.map(([name]) => name)).toEqual(["serve"]);
-  });
-
-  test("docs/reference/command-line.md is up to date", async () => {
-    expect(await Bun.file("docs/reference/command-line.md").text()).toBe(describeCommands());
   });
 });
 

@@ -1,7 +1,7 @@
 // The configuration: the priority of its sources, its checks, and its warnings.
 
 import { expect, test } from "bun:test";
-import { type ConfigInput, describeConfig, loadConfig } from "../../../../src/base/config/mod.ts";
+import { type ConfigInput, loadConfig } from "../../../../src/base/config/mod.ts";
 
 const load = (input: Partial<ConfigInput> = {}) =>
   loadConfig({ argv: [], env: {}, readFile: () => undefined, ...input });
@@ -270,10 +270,6 @@ test("a missing or invalid file is reported", () => {
   expect(problemsOf({ argv: ["--config", "a"], readFile: () => "a = = 1" })).toMatchObject([
     { variable: "--config" },
   ]);
-});
-
-test("docs/reference/configuration.md is up to date", async () => {
-  expect(await Bun.file("docs/reference/configuration.md").text()).toBe(describeConfig());
 });
 
 test.each(["", "*", "[::]"])("without IPv6, the host %j means all addresses of IPv4", (host) => {

@@ -16,16 +16,6 @@ test("the table contains exactly the error codes of the list", () => {
   expect(Object.keys(ERRORS).sort()).toEqual([...ERROR_CODES].sort());
 });
 
-test("the documentation describes exactly these codes, with their HTTP status", async () => {
-  const text = await Bun.file("docs/reference/errors.md").text();
-  const headings = [...text.matchAll(/^## (\w+)\n\n`(\d+)`/gm)].map(([, code, status]) => [
-    code,
-    Number(status),
-  ]);
-
-  expect(headings.sort()).toEqual(ERROR_CODES.map((code) => [code, ERRORS[code].status]).sort());
-});
-
 test("a message shortens a long name in the middle", async () => {
   const message = `Unknown type ${"N".repeat(100_000)} at $.fields[0]`;
   const text = await new ErrorReplies("").reply(refuse("invalid_schema", message)).text();

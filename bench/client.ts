@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Redis } from "ioredis";
-import { Ayder } from "../src/client/client/mod.ts";
+import { Ayder } from "../src/client/mod.ts";
 import { freePorts } from "../test/support/process/network.ts";
 import { cpuSeconds, startNode } from "../test/support/process/node.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";

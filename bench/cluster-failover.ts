@@ -3,8 +3,8 @@
 // Usage: bun bench/cluster-failover.ts [--kills 50] [--nodes 3] [--clients 8] [--name cluster-failover]
 
 import { parseArgs } from "node:util";
-import { Prng } from "../src/base/lib/prng.ts";
 import { ClusterLoad } from "../test/support/load/cluster.ts";
+import { Prng } from "../test/support/prng.ts";
 import { startMeasured } from "./cluster-nodes.ts";
 import { circumstances, keepResult } from "./load/report.ts";
 import { benchDirectory } from "./load/servers.ts";

@@ -5,7 +5,7 @@
 
 import { rmSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { Prng } from "../src/base/lib/prng.ts";
+import { Prng } from "../test/support/prng.ts";
 import { shownLimit } from "../test/support/process/memory.ts";
 import { type OwnNode, startOwnNode } from "./load/own-node.ts";
 import { familyOf, megabytesOf, threadMs } from "./load/proc.ts";

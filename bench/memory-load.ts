@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Prng } from "../src/base/lib/prng.ts";
+import { Prng } from "../test/support/prng.ts";
 import { waitUntil } from "../test/support/process/node.ts";
 import { call } from "../test/support/process/node-client.ts";
 import { createTopics, range, type Subject, send } from "./growth/subject.ts";

@@ -5,7 +5,7 @@
 
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Ayder } from "../src/client/client/mod.ts";
+import { Ayder } from "../src/client/mod.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";
 import { benchDirectory, scratchDirectory, startAyder, startProcess } from "./load/servers.ts";
 import { installPython, startRedis } from "./python-peers.ts";

@@ -6,7 +6,7 @@
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Ayder } from "../src/client/client/mod.ts";
+import { Ayder } from "../src/client/mod.ts";
 import { type Installation, ON_NODE, onPython } from "../test/support/workers/clients.ts";
 import { installBullmq } from "./bullmq.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";

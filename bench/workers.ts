@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Ayder } from "../src/client/client/mod.ts";
+import { Ayder } from "../src/client/mod.ts";
 import { startNode } from "../test/support/process/node.ts";
 import { bullmq, type Candidate } from "./bullmq.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";

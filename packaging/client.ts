@@ -15,7 +15,7 @@ import { bundledComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const BUNDLE: Bun.BuildConfig = {
-  entrypoints: [join(ROOT, "src/client/client/mod.ts")],
+  entrypoints: [join(ROOT, "src/client/mod.ts")],
   target: "browser",
 };
 
@@ -55,7 +55,7 @@ export async function buildClientCode(out: string): Promise<void> {
   await buildBothForms(BUNDLE, out, "client.cjs", "node.js");
   await shareClasses(out);
   await Bun.build({
-    entrypoints: [join(ROOT, "src/client/client/command/main.ts")],
+    entrypoints: [join(ROOT, "src/client/command/main.ts")],
     target: "node",
     banner: "#!/usr/bin/env node",
     outdir: out,
@@ -64,15 +64,15 @@ export async function buildClientCode(out: string): Promise<void> {
   await chmod(join(out, "worker.js"), 0o755);
 }
 
-/** Writes `types/`, without the folders of the layers: tsc copies these paths into the declarations of users' libraries. */
+/** Writes `types/`, without the folder `base`: tsc copies these paths into the declarations of users' libraries. */
 async function writeDeclarations(out: string): Promise<void> {
   const [config, layers] = [join(import.meta.dir, "tsconfig.client.json"), join(out, "layers")];
   await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${config} --outDir ${layers}`;
   for await (const file of new Bun.Glob("**/*.d.ts").scan(layers)) {
     const text = await Bun.file(join(layers, file)).text();
     await Bun.write(
-      join(out, "types", file.replace(/^\w+\//, "")),
-      text.replaceAll("../base/", ""),
+      join(out, "types", file.replace(/^base\//, "")),
+      text.replaceAll("../base/", "../"),
     );
   }
   await rm(layers, { recursive: true });

@@ -11,7 +11,7 @@ const ENTRY = join(ROOT, "src/client/testing/mod.ts");
 const CLIENT = "../client/client.cjs";
 
 const withBuiltClient = async (file: string): Promise<string> =>
-  (await Bun.file(file).text()).replace("../client/mod.ts", CLIENT);
+  (await Bun.file(file).text()).replace("../mod.ts", CLIENT);
 
 /** Replaces the folder `out`. */
 export async function buildTesting(out: string): Promise<void> {

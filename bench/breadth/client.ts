@@ -1,7 +1,7 @@
 // The jobs that use the JavaScript client, with its defaults. Usage: N=1000 bun client.ts JOB
 
 import assert from "node:assert";
-import { Ayder } from "../../src/client/client/mod.ts";
+import { Ayder } from "../../src/client/mod.ts";
 
 const COUNT = Number(process.env["N"]);
 const ayder = new Ayder({ nodes: [process.env["AYDER_URL"] ?? ""] });

@@ -1,6 +1,6 @@
 // The single requests that `growth.ts` measures: each has about the longest lists that a node takes.
 
-import { encodeText } from "../../src/base/lib/bytes.ts";
+import { encodeText } from "../../src/base/lib/codecs/bytes.ts";
 import { putRecord, recordSize } from "../../src/base/model/record.ts";
 import { ALL_APIS } from "../../src/server/kafka/protocol.ts";
 import { requestFrame } from "../../test/support/kafka.ts";

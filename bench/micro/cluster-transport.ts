@@ -7,7 +7,7 @@ import { FrameKey } from "../../src/adapters/peers/frame.ts";
 import { MessageReader } from "../../src/adapters/peers/message-reader.ts";
 import { ClusterTransport } from "../../src/adapters/peers/mod.ts";
 import { Outbox } from "../../src/adapters/peers/outbox.ts";
-import { silentLogger } from "../../src/base/lib/logger.ts";
+import { silentLogger } from "../../src/base/lib/runtime/logger.ts";
 import type { Transport } from "../../src/engine/replica/mod.ts";
 import { makeAuthority } from "../../test/support/certificates/authority.ts";
 import type { MicroResult, MicroSize } from "./micro.ts";

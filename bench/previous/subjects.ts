@@ -2,7 +2,7 @@
 // as they live, so rounds with the same pair would take that for a change.
 
 import { rmSync } from "node:fs";
-import { Ayder } from "../../src/client/client/mod.ts";
+import { Ayder } from "../../src/client/mod.ts";
 import {
   batchWork,
   consumeWork,

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { chmod, existsSync, readFileSync } from "node:fs";
 import { attempt, NodeFiles } from "../adapters/io/mod.ts";
 import { type Config, GENERATED_TOKEN_FILE as NAME } from "../base/config/mod.ts";
-import type { Logger } from "../base/lib/logger.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
 
 /** Adds the generated token to a configuration that wants one. Lock the directory first. Throws `FileError`. */
 export function withGeneratedToken(config: Config, logger: Logger): Config {

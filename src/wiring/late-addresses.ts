@@ -3,7 +3,7 @@
 import { isIP } from "node:net";
 import type { Config } from "../base/config/mod.ts";
 import { FatalError } from "../base/lib/fatal.ts";
-import type { Logger } from "../base/lib/logger.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
 import { canListenOn } from "./surroundings.ts";
 
 const WAIT_S = 30;

@@ -2,7 +2,7 @@
 
 import type { Renewal } from "../base/config/mod.ts";
 import { limits, memoryPlanOf } from "../base/config/mod.ts";
-import type { Every } from "../base/lib/periodic.ts";
+import type { Every } from "../base/lib/runtime/periodic.ts";
 import type { NodeProbe } from "../engine/broker/mod.ts";
 import type { HttpServer } from "../server/http/mod.ts";
 import type { KafkaListener } from "../server/kafka/mod.ts";

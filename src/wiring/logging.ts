@@ -3,8 +3,8 @@
 
 import type { Config } from "../base/config/mod.ts";
 import { EXIT_CODES } from "../base/lib/fatal.ts";
-import type { Logger } from "../base/lib/logger.ts";
-import { createLogger, inFormat } from "../base/lib/logger.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
+import { createLogger, inFormat } from "../base/lib/runtime/logger.ts";
 import { placeOf, reasonOf } from "../tools/program/mod.ts";
 
 /** Writes to standard error. */

@@ -2,7 +2,7 @@
 
 import type { WorkerBucket } from "../adapters/s3/mod.ts";
 import type { Config } from "../base/config/mod.ts";
-import type { Logger } from "../base/lib/logger.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
 import type { BucketStatus, Failure } from "../engine/bucket/mod.ts";
 import type { NodeOptions } from "../engine/lifecycle/mod.ts";
 import { die } from "./logging.ts";

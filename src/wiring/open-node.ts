@@ -2,7 +2,7 @@
 
 import { lockDirectory, MappedReads, openDisk } from "../adapters/io/mod.ts";
 import type { Config } from "../base/config/mod.ts";
-import type { Logger } from "../base/lib/logger.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
 import type { Replica } from "../engine/replica/mod.ts";
 

@@ -1,7 +1,7 @@
 // Measures what the process takes beyond the counts of the pool's owners: compiled code, threads, buffers and fragmentation.
 
 import { FRESH_BYTES } from "../base/config/mod.ts";
-import { relieveMemory } from "../base/lib/collector.ts";
+import { relieveMemory } from "../base/lib/runtime/collector.ts";
 import type { MemoryPool } from "../base/model/memory-pool.ts";
 import type { Serving } from "../server/serving/mod.ts";
 

@@ -2,7 +2,7 @@
 
 import { loadConfig } from "../base/config/mod.ts";
 import { EXIT_CODES } from "../base/lib/fatal.ts";
-import { bareValue } from "../base/lib/user-text.ts";
+import { bareValue } from "../base/lib/text/user-text.ts";
 import { problemLines } from "../tools/program/mod.ts";
 import { die, loggerOf, say } from "./logging.ts";
 import { startNode } from "./start.ts";

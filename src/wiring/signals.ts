@@ -3,7 +3,7 @@
 import { isatty } from "node:tty";
 import type { Config } from "../base/config/mod.ts";
 import { EXIT_CODES } from "../base/lib/fatal.ts";
-import type { Logger } from "../base/lib/logger.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
 
 /**
  * Installs the signal handlers. The caller replaces the returned `leave` and `renew` once the node has something to shut down or

@@ -2,7 +2,7 @@
 
 import { resolve } from "node:path";
 import { findDuckDb, landlockVersion } from "../adapters/io/mod.ts";
-import type { Logger } from "../base/lib/logger.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
 import type { SqlSite } from "../query/runner/mod.ts";
 

@@ -31,11 +31,11 @@ import {
   readPem,
 } from "../base/config/mod.ts";
 import { assert } from "../base/lib/assert.ts";
-import { collectWithin } from "../base/lib/collector.ts";
 import { FatalError } from "../base/lib/fatal.ts";
-import type { Logger } from "../base/lib/logger.ts";
-import { LoopTrace } from "../base/lib/loop-trace.ts";
-import { type Every, sharedTimer } from "../base/lib/periodic.ts";
+import { collectWithin } from "../base/lib/runtime/collector.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
+import { LoopTrace } from "../base/lib/runtime/loop-trace.ts";
+import { type Every, sharedTimer } from "../base/lib/runtime/periodic.ts";
 import type { HttpWay } from "../base/model/cluster.ts";
 import { type Broker, NodeProbe, WAITING_BROKER } from "../engine/broker/mod.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";

@@ -2,7 +2,7 @@
 
 import type { lockDirectory } from "../adapters/io/mod.ts";
 import { EXIT_CODES } from "../base/lib/fatal.ts";
-import type { LoopTrace } from "../base/lib/loop-trace.ts";
+import type { LoopTrace } from "../base/lib/runtime/loop-trace.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
 import type { NodeListener, Serving } from "../server/serving/mod.ts";
 import type { NodeDependencies } from "./node-options.ts";

@@ -3,7 +3,7 @@
 import { existsSync, statSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { containerLimits } from "../base/config/mod.ts";
-import { readTextFile } from "../base/lib/user-text.ts";
+import { readTextFile } from "../base/lib/text/user-text.ts";
 import { ownProgram } from "../tools/program/mod.ts";
 
 function readFile(path: string): string | undefined {

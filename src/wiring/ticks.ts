@@ -1,9 +1,9 @@
 // Drives the periodic work of a node from its one timer.
 
-import { atOnce, type Later } from "../base/lib/later.ts";
-import type { Logger } from "../base/lib/logger.ts";
-import type { LoopTrace } from "../base/lib/loop-trace.ts";
-import type { Every } from "../base/lib/periodic.ts";
+import { atOnce, type Later } from "../base/lib/runtime/later.ts";
+import type { Logger } from "../base/lib/runtime/logger.ts";
+import type { LoopTrace } from "../base/lib/runtime/loop-trace.ts";
+import type { Every } from "../base/lib/runtime/periodic.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
 import type { Monitor } from "../server/monitor/mod.ts";
 import type { NodeListener, Serving } from "../server/serving/mod.ts";

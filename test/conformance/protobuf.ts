@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { type DescMessage, fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
-import { parseJson, writeJson } from "../../src/base/lib/json.ts";
+import { parseJson, writeJson } from "../../src/base/lib/json/json.ts";
 import type { Fields } from "../../src/query/operators/compare.ts";
 import { parseProto } from "../../src/query/operators/decode/proto-parse.ts";
 import { resolveProto } from "../../src/query/operators/decode/proto-resolve.ts";

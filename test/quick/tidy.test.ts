@@ -51,7 +51,7 @@ const FORMAT_LIMITS = [
   "engine/log/state/state-file.ts: SYNC_BYTES",
   "engine/raft/message-codec.ts: ID_BYTES_MAX",
   "engine/raft/messages.ts: RUNS_MAX",
-  "engine/replica/members.ts: MEMBERS_MAX",
+  "engine/replica/membership/members.ts: MEMBERS_MAX",
   "engine/replica/peer-repair/file-transfer.ts: PIECE_BYTES",
   "engine/replica/replica.ts: READS_PER_MS",
   "engine/topics/names.ts: GROUP_NAME_BYTES_MAX",
@@ -83,11 +83,12 @@ const MODULE_ROW = /^\| `(?:\w+\/)?(\w+)\/` \|.*\| (.+) \|$/gm;
 /** The folders of `src/`, from the lowest layer to the highest. */
 const LAYERS = ["base", "engine", "adapters", "query", "client", "server", "tools", "wiring"];
 
-/** Where a path below `src/` lies. `wiring/` is a layer and its only module. */
+/** Where a path below `src/` lies. `client/` and `wiring/` are each a layer and its only module. */
 function placeOf(path: string) {
   const [layer = "", ...rest] = path.split("/");
-  const name = layer === "wiring" ? layer : (rest.shift() ?? "");
-  const folder = layer === "wiring" ? layer : `${layer}/${name}`;
+  const isModule = layer === "client" || layer === "wiring";
+  const name = isModule ? layer : (rest.shift() ?? "");
+  const folder = isModule ? layer : `${layer}/${name}`;
   return { layer: LAYERS.indexOf(layer), name, folder, file: rest.join("/") };
 }
 
@@ -178,7 +179,7 @@ describe("services", () => {
       for (const file of await filesOf(`engine/${module}/**/*.ts`, "src"))
         for (const [, name = ""] of (await textOf(join("src", file))).matchAll(THRESHOLD))
           if (!LAYOUT.test(name)) found.push(`${file}: ${name}`);
-    expect(found.sort()).toEqual(FORMAT_LIMITS);
+    expect(found.sort()).toEqual(FORMAT_LIMITS.toSorted());
   });
 
   test("only io/ffi-* and the binding of DuckDB import bun:ffi, and only config and the program's surroundings read the environment", async () => {
@@ -195,7 +196,7 @@ describe("services", () => {
         !file.startsWith("base/config/") &&
         file !== "wiring/surroundings.ts" &&
         // `ayder-worker` tells a module its role, and looks for npm.
-        !file.startsWith("client/client/command/") &&
+        !file.startsWith("client/command/") &&
         // It runs in the user's process, and passes PATH on.
         file !== "client/testing/kept-node.ts"
       ) {
@@ -248,7 +249,7 @@ describe("files", () => {
       "src/engine/broker/produce-batch.ts",
       "src/engine/broker/produce.ts",
       "src/engine/broker/queues/lease-entry.ts",
-      "src/engine/replica/writes.ts",
+      "src/engine/replica/entries/writes.ts",
     ]);
   });
 
@@ -287,6 +288,24 @@ describe("documents", () => {
         const isThere = tracked.some((file) => file === path || file.startsWith(`${path}/`));
         if (!isThere) wrong.push(`${document}: ${path}`);
       }
+    }
+    expect(wrong).toEqual([]);
+  });
+
+  test("every file that ARCHITECTURE.md or a design note names by the end of its path exists", async () => {
+    const wrong: string[] = [];
+    for (const document of documents.filter((path) => /(ARCHITECTURE|DESIGN)\.md$/.test(path))) {
+      const text = await textOf(document);
+      const names = [...text.matchAll(/`(?:\.\.\/)*([\w./-]+\.tsx?)`/g)].map(([, name]) => name);
+      // Its diagrams of paths through the code leave out the ending.
+      if (document === "ARCHITECTURE.md")
+        for (const [diagram] of text.matchAll(/^```\n[^`]*/gm))
+          if (diagram.includes("│"))
+            for (const [name] of diagram.matchAll(/[a-z-]+(?:\/[a-z-]+)+/g))
+              names.push(`${name}.ts`);
+      for (const name of names)
+        if (!tracked.some((file) => `/${file}`.endsWith(`/${name}`)))
+          wrong.push(`${document}: ${name}`);
     }
     expect(wrong).toEqual([]);
   });

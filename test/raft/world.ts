@@ -2,7 +2,7 @@
 // nodes crash and lose unsynced data, the membership changes and logs are compacted. A seed determines all events. After
 // each event, the test checks the guarantees of Raft (figure 3) across all nodes.
 
-import { Prng } from "../../src/base/lib/prng.ts";
+import { Prng } from "../support/prng.ts";
 import { Driver, emptyDisk, membersAre, type Parcel } from "./driver.ts";
 
 /** Counts of each kind of random event, to prove that the Raft test exercised all kinds. */

@@ -1,11 +1,11 @@
 // Runs a node inside the test's process, on a simulated disk and a simulated bucket that have the files of a fixture.
 
 import { ZSTD } from "../../src/adapters/s3/zstd.ts";
-import { silentLogger } from "../../src/base/lib/logger.ts";
-import { Prng } from "../../src/base/lib/prng.ts";
+import { silentLogger } from "../../src/base/lib/runtime/logger.ts";
 import { BUCKET_TUNING, BucketService, BucketStatus } from "../../src/engine/bucket/mod.ts";
 import type { Bucket } from "../../src/engine/bucket/port.ts";
 import { KafkaListener } from "../../src/server/kafka/mod.ts";
+import { Prng } from "../support/prng.ts";
 import { SimBucket } from "../support/sim/bucket.ts";
 import type { SimDisk } from "../support/sim/disk.ts";
 import { type HttpNode, startHttpNode } from "../support/sim/http-node.ts";

@@ -2,12 +2,12 @@
 // offsets, repeated requests, commits, reads, deletions and retention rules. Each request checks its reply against the
 // model.
 
-import { encodeText } from "../../src/base/lib/bytes.ts";
+import { encodeText } from "../../src/base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../src/base/lib/fatal.ts";
-import type { Prng } from "../../src/base/lib/prng.ts";
 import type { Result } from "../../src/base/lib/result.ts";
 import type { Refusal } from "../../src/base/model/errors.ts";
 import type { RecordBatch, RecordRead, RecordSet } from "../../src/engine/broker/mod.ts";
+import type { Prng } from "../support/prng.ts";
 import { commitOne } from "../support/sim/commit.ts";
 import { pickByWeight } from "./features.ts";
 import type { Node } from "./node.ts";

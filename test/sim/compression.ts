@@ -1,7 +1,7 @@
 // The compression of sealed files as a feature of the simulators.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
 import type { LogLimits } from "../../src/engine/log/mod.ts";
+import type { Prng } from "../support/prng.ts";
 import type { Weights } from "./features.ts";
 
 /** Most seeds compress their files, because the product does so by default. */

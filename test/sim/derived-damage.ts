@@ -1,12 +1,12 @@
 // Damages the files that a node can compute again, while it runs and again and again. Unlike all other damage this excuses
 // nothing: no record may be lost, no read refused, and no node may stop.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
 import { fileName } from "../../src/engine/log/format/files.ts";
 import { readWhole } from "../../src/engine/log/format/metadata.ts";
 import { partitionKey, type SegmentIndex } from "../../src/engine/log/format/offset-index.ts";
 import { nameOf } from "../../src/engine/log/live-segment.ts";
 import type { Replica } from "../../src/engine/replica/mod.ts";
+import type { Prng } from "../support/prng.ts";
 import type { SimDirectory } from "../support/sim/directory.ts";
 
 const DERIVED = /^\d+\.(index|delta|copy)$|^(compress|keys)\.tmp$/;

@@ -2,9 +2,9 @@
 // own random number generator.
 
 import { FatalError } from "../../src/base/lib/fatal.ts";
-import type { Prng } from "../../src/base/lib/prng.ts";
 import { fileName } from "../../src/engine/log/format/files.ts";
 import { FRAME_BYTES } from "../../src/engine/log/format/segment.ts";
+import type { Prng } from "../support/prng.ts";
 import { SimCrash } from "../support/sim/disk.ts";
 import { damageDerived } from "./derived-damage.ts";
 import type { Node } from "./node.ts";

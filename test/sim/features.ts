@@ -1,7 +1,7 @@
 // Which features a seed uses, and how much. Each is on or off by chance, so that every pair meets sooner or later, and has
 // a weight, so that none takes the requests of the others.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
+import type { Prng } from "../support/prng.ts";
 
 /** The chance of each feature of a simulator to be on. */
 export type Chances<Name extends string> = Readonly<Record<Name, number>>;

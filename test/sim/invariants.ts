@@ -2,7 +2,7 @@
 // so that they do not change
 // the simulation.
 
-import { encodeText } from "../../src/base/lib/bytes.ts";
+import { encodeText } from "../../src/base/lib/codecs/bytes.ts";
 import type { Node } from "./node.ts";
 import { hasRules } from "./settle.ts";
 import { claim, type Shadow } from "./shadow.ts";

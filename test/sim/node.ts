@@ -1,11 +1,11 @@
 // One run of the simulated node, from its start until it stops: the production code on a simulated disk and clock.
 
-import { silentLogger } from "../../src/base/lib/logger.ts";
-import type { Prng } from "../../src/base/lib/prng.ts";
+import { silentLogger } from "../../src/base/lib/runtime/logger.ts";
 import type { Refusal } from "../../src/base/model/errors.ts";
 import type { Broker } from "../../src/engine/broker/mod.ts";
 import { Node as ProductionNode } from "../../src/engine/lifecycle/mod.ts";
 import { type Clock, noPeers, type Replica } from "../../src/engine/replica/mod.ts";
+import type { Prng } from "../support/prng.ts";
 import type { SimDisk } from "../support/sim/disk.ts";
 import { BROKER_LIMITS, liveOf } from "../support/sim/limits.ts";
 import type { Produced } from "./outcomes.ts";

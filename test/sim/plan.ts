@@ -1,9 +1,9 @@
 // Decisions that a seed makes before the simulation starts: which faults are possible, all sizes, and how often each
 // operation happens. A simulation without crashes finds other bugs than one with many (swarm testing).
 
-import type { Prng } from "../../src/base/lib/prng.ts";
 import type { LogLimits } from "../../src/engine/log/mod.ts";
 import type { Tuning } from "../../src/engine/replica/tuning.ts";
+import type { Prng } from "../support/prng.ts";
 import { COMPRESSION, drawCompression } from "./compression.ts";
 import { drawFeatures, type Overrides, type Weights } from "./features.ts";
 import { drawSorting, SORTING } from "./sorting.ts";

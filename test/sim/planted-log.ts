@@ -1,8 +1,8 @@
 // Helpers with which planted bugs tamper with a segment file: they repair checksums that recovery should reject, and find the
 // end of the complete writes.
 
-import { viewOf } from "../../src/base/lib/bytes.ts";
-import { crc32 } from "../../src/base/lib/checksum.ts";
+import { viewOf } from "../../src/base/lib/codecs/bytes.ts";
+import { crc32 } from "../../src/base/lib/codecs/checksum.ts";
 import { COMMAND, CommandCursor } from "../../src/base/model/command-codec.ts";
 import {
   decodeSegmentHeader,

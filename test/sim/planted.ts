@@ -1,11 +1,11 @@
 // Planted bugs, to prove that the simulation finds them. The production code has no switches for them: the simulated disk
 // or file system behaves incorrectly, or this file replaces parts of the node.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
 import { fileName } from "../../src/engine/log/format/files.ts";
 import type { Manifest } from "../../src/engine/log/format/manifest.ts";
 import { decodeChecked, MANIFEST_FILE, readWhole } from "../../src/engine/log/format/metadata.ts";
 import { SEGMENT_DATA_START } from "../../src/engine/log/format/segment.ts";
+import type { Prng } from "../support/prng.ts";
 import { SimDirectory } from "../support/sim/directory.ts";
 import type { SimDisk } from "../support/sim/disk.ts";
 import type { SimFile } from "../support/sim/file.ts";

@@ -1,7 +1,7 @@
 // A part of the simulation of typical use: a quiet topic beside a busy one. What a request for the quiet topic reads from the
 // disk, and holds in memory, must follow the records that it returns.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { SimNode } from "../support/sim/node.ts";
 import { claim } from "./shadow.ts";
 

@@ -1,7 +1,7 @@
 // Checks what a simulated node must contain after a restart: all acknowledged writes, and a prefix of the unanswered writes,
 // each of them complete. Updates the simulation's model only if everything is correct.
 
-import { encodeText, sameBytes } from "../../src/base/lib/bytes.ts";
+import { encodeText, sameBytes } from "../../src/base/lib/codecs/bytes.ts";
 import { RecordCursor, type RecordSlice } from "../../src/base/model/record.ts";
 import type { Node } from "./node.ts";
 import { claim, type Shadow, type ShadowRule, type ShadowTopic, type Write } from "./shadow.ts";

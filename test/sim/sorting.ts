@@ -1,10 +1,10 @@
 // The sorting of scattered segments as a feature of the simulators, and what must hold for every sort of any node.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
 import type { LiveSegment } from "../../src/engine/log/live-segment.ts";
 import { ManifestOwner } from "../../src/engine/log/maintenance/manifest-owner.ts";
 import type { LogLimits } from "../../src/engine/log/mod.ts";
 import type { Replica } from "../../src/engine/replica/mod.ts";
+import type { Prng } from "../support/prng.ts";
 import { replace } from "./cluster/replace.ts";
 import type { Weights } from "./features.ts";
 import { claim } from "./shadow.ts";

@@ -1,8 +1,8 @@
 // The trace of a single-node simulation: its events, one per line, and their hash. Two runs of a seed must have the same hash.
 // Columns: step | monotonic ms | number of node starts | event | details
 
-import { encodeText } from "../../src/base/lib/bytes.ts";
-import { crc32 } from "../../src/base/lib/checksum.ts";
+import { encodeText } from "../../src/base/lib/codecs/bytes.ts";
+import { crc32 } from "../../src/base/lib/codecs/checksum.ts";
 
 export class Trace {
   readonly lines: string[] = [];

@@ -2,12 +2,12 @@
 // production needs one here. A new field in a module's tuning must get its values here, which `sim.test.ts`
 // checks.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
 import type { BrokerTuning } from "../../src/engine/broker/tuning.ts";
 import type { BucketTuning } from "../../src/engine/bucket/tuning.ts";
 import type { NodeTuning } from "../../src/engine/lifecycle/mod.ts";
 import type { LogTuning } from "../../src/engine/log/tuning.ts";
 import type { ReplicaTuning } from "../../src/engine/replica/tuning.ts";
+import type { Prng } from "../support/prng.ts";
 
 /** Small values to try for each tuning threshold. Empty: the value is chosen elsewhere, or a small one would refuse all requests. */
 type Choices<Fields> = { readonly [Name in keyof Fields]-?: readonly number[] };

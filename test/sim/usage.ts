@@ -3,12 +3,12 @@
 // finds the same data, and no event loop pass (turn) does too much work.
 
 import { FatalError } from "../../src/base/lib/fatal.ts";
-import { Prng } from "../../src/base/lib/prng.ts";
 import { KeyValues } from "../../src/engine/broker/kv/key-values.ts";
 import { KvState } from "../../src/engine/kv/mod.ts";
 import { KV_TUNING } from "../../src/engine/kv/tuning.ts";
 import { FloorWalk, partitionKey } from "../../src/engine/log/mod.ts";
 import { ReadBuffers } from "../../src/engine/log/read/read-buffers.ts";
+import { Prng } from "../support/prng.ts";
 import { type KeyStep, SimNode, type SimNodeOptions, simDisk } from "../support/sim/node.ts";
 import { COMPRESSION, drawCompression } from "./compression.ts";
 import { drawFeatures, namesOf, type Weights } from "./features.ts";

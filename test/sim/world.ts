@@ -3,8 +3,8 @@
 
 import { drainMicrotasks } from "bun:jsc";
 import { DamagedRecords, FatalError } from "../../src/base/lib/fatal.ts";
-import { Prng } from "../../src/base/lib/prng.ts";
 import { FileError } from "../../src/engine/log/mod.ts";
+import { Prng } from "../support/prng.ts";
 import { SimCrash, SimDisk } from "../support/sim/disk.ts";
 import { Clients } from "./clients.ts";
 import { Faults, isDamage } from "./faults.ts";

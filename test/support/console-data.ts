@@ -1,6 +1,6 @@
 // Fills a node or a cluster with the data of a small shop, for the tests and the pictures of the console.
 
-import { Ayder, type Consumer, type JobHandler } from "../../src/client/client/mod.ts";
+import { Ayder, type Consumer, type JobHandler } from "../../src/client/mod.ts";
 
 /** The shop while it runs. */
 export interface Shop extends AsyncDisposable {

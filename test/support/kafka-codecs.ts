@@ -1,7 +1,7 @@
 // Compressors for Kafka's four codecs. Those for LZ4 and Snappy choose at random among the forms that their formats allow.
 
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
-import type { Prng } from "../../src/base/lib/prng.ts";
+import type { Prng } from "./prng.ts";
 
 /** Literal bytes, then a repetition unless `count` is 0. */
 interface Sequence {

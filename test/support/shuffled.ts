@@ -1,6 +1,6 @@
 // Shuffling that is reproducible from a seed.
 
-import type { Prng } from "../../src/base/lib/prng.ts";
+import type { Prng } from "./prng.ts";
 
 /** Returns the items in a random order. */
 export function shuffled<T>(prng: Prng, items: readonly T[]): T[] {

@@ -51,7 +51,7 @@ def javascript(node, name, tmp_path):
     build = [
         ROOT / "node_modules/.bin/bun",
         "build",
-        "src/client/client/mod.ts",
+        "src/client/mod.ts",
         "--outfile",
         library,
     ]

@@ -4,7 +4,7 @@
 
 import { fullGC } from "bun:jsc";
 import { assertNever } from "../../base/lib/assert.ts";
-import { yieldToOthers } from "../../base/lib/thread-priority.ts";
+import { yieldToOthers } from "../../base/lib/runtime/thread-priority.ts";
 import { FileError, type JobResult, runJob } from "../../engine/log/mod.ts";
 import { scheduleAsBatch } from "./batch-scheduling.ts";
 import { asFileError, attempt } from "./file-errors.ts";

@@ -18,7 +18,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../base/lib/assert.ts";
-import { relieveMemory } from "../../base/lib/collector.ts";
+import { relieveMemory } from "../../base/lib/runtime/collector.ts";
 import { type BallastPurpose, FileError, type Files } from "../../engine/log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { loadLibc } from "./ffi-libc.ts";

@@ -4,8 +4,8 @@
 
 import { readFileSync } from "node:fs";
 import { EXIT_CODES } from "../../base/lib/fatal.ts";
-import { createLogger } from "../../base/lib/logger.ts";
-import { type LoopState, readLoop } from "../../base/lib/loop-trace.ts";
+import { createLogger } from "../../base/lib/runtime/logger.ts";
+import { type LoopState, readLoop } from "../../base/lib/runtime/loop-trace.ts";
 import { loadLibc } from "./ffi-libc.ts";
 
 /** Number of checks in a row that must find the event loop blocked before the process is ended. */

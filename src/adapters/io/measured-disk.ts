@@ -1,6 +1,6 @@
 // I/O counters that the real disk backends offer in addition to the `Disk` interface. Metrics and tests read them.
 
-import { doublingBounds, type Histogram } from "../../base/lib/histogram.ts";
+import { doublingBounds, type Histogram } from "../../base/lib/collections/histogram.ts";
 import type { Disk } from "../../engine/log/mod.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
 

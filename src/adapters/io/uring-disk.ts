@@ -7,8 +7,8 @@
 import { closeSync } from "node:fs";
 import { constants } from "node:os";
 import { assert } from "../../base/lib/assert.ts";
-import { relieveMemory } from "../../base/lib/collector.ts";
-import { Histogram } from "../../base/lib/histogram.ts";
+import { Histogram } from "../../base/lib/collections/histogram.ts";
+import { relieveMemory } from "../../base/lib/runtime/collector.ts";
 import {
   type DiskCompletion,
   type DiskFile,

@@ -3,8 +3,8 @@
 
 import { read } from "node:fs";
 import { assert } from "../../base/lib/assert.ts";
-import { relieveMemory } from "../../base/lib/collector.ts";
-import { Histogram } from "../../base/lib/histogram.ts";
+import { Histogram } from "../../base/lib/collections/histogram.ts";
+import { relieveMemory } from "../../base/lib/runtime/collector.ts";
 import {
   type DiskCompletion,
   type DiskFile,

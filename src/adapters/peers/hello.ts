@@ -5,8 +5,14 @@
 //     12  crc     CRC-32 of the body
 //     16  body    1 hello   2 proof   3 accept   4 refuse, and what belongs to it
 
-import { ByteWriter, decodeText, encodeText, sameBytes, viewOf } from "../../base/lib/bytes.ts";
-import { crc32 } from "../../base/lib/checksum.ts";
+import {
+  ByteWriter,
+  decodeText,
+  encodeText,
+  sameBytes,
+  viewOf,
+} from "../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../base/lib/codecs/checksum.ts";
 import type { PeerHello } from "../../engine/replica/mod.ts";
 
 const MAGIC = encodeText("ayder/1\n");

@@ -2,7 +2,7 @@
 // without the secret, it is impossible to send a message or to change a byte unnoticed.
 
 import { createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
-import { encodeText } from "../../base/lib/bytes.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { FrameKey } from "./frame.ts";
 
 const KEY_BYTES = 32;

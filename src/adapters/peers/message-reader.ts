@@ -3,8 +3,8 @@
 // wrong frame ends the connection.
 
 import { assert } from "../../base/lib/assert.ts";
-import { viewOf } from "../../base/lib/bytes.ts";
-import { crc32 } from "../../base/lib/checksum.ts";
+import { viewOf } from "../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../base/lib/codecs/checksum.ts";
 import {
   FLAG_FIRST,
   FLAG_LAST,

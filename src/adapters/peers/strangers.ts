@@ -2,7 +2,7 @@
 // the source address with the most of them loses one, so that a client that opens many harms only itself. Connections from
 // the hosts of cluster nodes are closed last.
 
-import { plainAddress } from "../../base/lib/loopback.ts";
+import { plainAddress } from "../../base/lib/text/loopback.ts";
 import type { Link } from "./link.ts";
 
 /** Maximum number of connections to the peer port that have not completed their handshake. */

@@ -3,8 +3,8 @@
 // pauses, deadlines and keep-alives.
 
 import { X509Certificate } from "node:crypto";
-import { Complaints } from "../../base/lib/complaints.ts";
-import type { Logger } from "../../base/lib/logger.ts";
+import { Complaints } from "../../base/lib/runtime/complaints.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import type { HttpWay } from "../../base/model/cluster.ts";
 import type {
   Delivery,

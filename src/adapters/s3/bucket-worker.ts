@@ -1,6 +1,6 @@
 // The thread that talks to the bucket: hashing, TLS and copying large bodies would hold up a node's main thread.
 
-import { yieldToOthers } from "../../base/lib/thread-priority.ts";
+import { yieldToOthers } from "../../base/lib/runtime/thread-priority.ts";
 import { BucketError } from "../../engine/bucket/mod.ts";
 import {
   type FromWorker,

@@ -1,7 +1,7 @@
 // Gets the credentials of a bucket from the one source that the operator has named, and renews them. No error repeats them.
 
 import type { CredentialSource } from "../../base/config/mod.ts";
-import { readTextFile } from "../../base/lib/user-text.ts";
+import { readTextFile } from "../../base/lib/text/user-text.ts";
 import { BucketError, type Failure } from "../../engine/bucket/mod.ts";
 import { nameOf, xmlOf } from "./xml.ts";
 

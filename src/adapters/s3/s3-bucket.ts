@@ -3,7 +3,7 @@
 
 import { AwsV4Signer } from "aws4fetch";
 import { type BucketAccess, readPem } from "../../base/config/mod.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import {
   type Bucket,
   BucketError,

@@ -2,7 +2,7 @@
 
 import { promisify } from "node:util";
 import { zstdDecompress } from "node:zlib";
-import { isWholeZstandard } from "../../base/lib/zstandard.ts";
+import { isWholeZstandard } from "../../base/lib/codecs/zstandard.ts";
 import { BucketError, type Zstd } from "../../engine/bucket/mod.ts";
 
 const decompress = promisify(zstdDecompress);

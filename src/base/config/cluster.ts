@@ -1,7 +1,7 @@
 // Combines the `RF_HA_` variables into one frozen part of the configuration, or reports every problem in them.
 
 import { hkdfSync } from "node:crypto";
-import { isLoopback } from "../lib/loopback.ts";
+import { isLoopback } from "../lib/text/loopback.ts";
 import type { Findings } from "./findings.ts";
 import type { Settings, Variable } from "./schema.ts";
 import type { ConfigInput } from "./sources.ts";

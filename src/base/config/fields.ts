@@ -1,9 +1,9 @@
 // The kinds of settings in the configuration schema. Each kind parses a text into a value and describes its range in words.
 
 import * as v from "valibot";
-import { durationMs } from "../lib/duration.ts";
-import type { LogLevel } from "../lib/logger.ts";
-import { sizeBytes } from "../lib/size.ts";
+import type { LogLevel } from "../lib/runtime/logger.ts";
+import { durationMs } from "../lib/text/duration.ts";
+import { sizeBytes } from "../lib/text/size.ts";
 import { NAME, NAME_RULE } from "./tables.ts";
 import { parseTokens, type Token } from "./tokens.ts";
 

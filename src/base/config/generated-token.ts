@@ -1,7 +1,7 @@
 // The random token of a single node without tokens or users, where `dev` must stay shut.
 
 import { resolve } from "node:path";
-import { isLoopback } from "../lib/loopback.ts";
+import { isLoopback } from "../lib/text/loopback.ts";
 import { listenersOf } from "./listeners.ts";
 import type { Settings } from "./schema.ts";
 

@@ -2,7 +2,7 @@
 
 import { createPublicKey } from "node:crypto";
 import * as v from "valibot";
-import { durationMs } from "../lib/duration.ts";
+import { durationMs } from "../lib/text/duration.ts";
 import type { Findings } from "./findings.ts";
 import { NAME, NAME_RULE, Tables, Texts } from "./tables.ts";
 import { SECRET_CHARS_MIN } from "./tokens.ts";

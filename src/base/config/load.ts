@@ -2,9 +2,9 @@
 // The loader reports all problems, not only the first. A loaded configuration never changes.
 
 import * as v from "valibot";
-import type { LogFormat, LogLevel } from "../lib/logger.ts";
-import { isLoopback } from "../lib/loopback.ts";
 import { fail, type Result, succeed } from "../lib/result.ts";
+import type { LogFormat, LogLevel } from "../lib/runtime/logger.ts";
+import { isLoopback } from "../lib/text/loopback.ts";
 import { FEATURE_LEVEL } from "../model/features.ts";
 import { type BucketConfig, bucketOf } from "./bucket.ts";
 import { type ClusterConfig, clusterOf } from "./cluster.ts";

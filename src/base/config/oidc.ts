@@ -1,7 +1,7 @@
 // The settings of OpenID Connect: whose tokens count, and where its public keys are.
 
 import * as v from "valibot";
-import { isLoopbackAuthority } from "../lib/loopback.ts";
+import { isLoopbackAuthority } from "../lib/text/loopback.ts";
 import { duration, field } from "./fields.ts";
 import type { Findings } from "./findings.ts";
 import type { User } from "./users.ts";

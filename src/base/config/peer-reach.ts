@@ -1,7 +1,7 @@
 // Notices a member that listens where its peers cannot reach it. Debian and Ubuntu map the own host name to 127.0.1.1.
 
 import { lookup } from "node:dns/promises";
-import { isLoopback } from "../lib/loopback.ts";
+import { isLoopback } from "../lib/text/loopback.ts";
 import type { ClusterConfig } from "./cluster.ts";
 import type { ConfigNotice } from "./findings.ts";
 

@@ -1,6 +1,6 @@
 // Reads PEM files as people save and paste them.
 
-import { bareValue, readTextFile, withLineFeeds } from "../lib/user-text.ts";
+import { bareValue, readTextFile, withLineFeeds } from "../lib/text/user-text.ts";
 
 /** A PEM text as OpenSSL needs it: without byte order marks, quotes and indentation, and with line feeds. */
 export function cleanPem(text: string): string {

@@ -2,7 +2,7 @@
 // configuration file, and their secret files. All are validated as at a start. If they are invalid, the old ones stay
 // in use.
 
-import type { Logger } from "../lib/logger.ts";
+import type { Logger } from "../lib/runtime/logger.ts";
 import type { ConfigProblem } from "./findings.ts";
 import type { Hook } from "./hooks.ts";
 import { type Config, type LoadedConfig, loadConfig } from "./load.ts";

@@ -1,7 +1,7 @@
 // Collects settings as text from flags, environment variables and a TOML file, and reports unknown names.
 
-import { nearestOf } from "../lib/nearest.ts";
-import { bareValue, UNICODE } from "../lib/user-text.ts";
+import { nearestOf } from "../lib/text/nearest.ts";
+import { bareValue, UNICODE } from "../lib/text/user-text.ts";
 import { parseAddress } from "./fields.ts";
 import type { ConfigNotice, ConfigProblem, Findings } from "./findings.ts";
 import { ConfigSchema, VARIABLES, type Variable } from "./schema.ts";

@@ -2,7 +2,7 @@
 // Such characters stay where a running installation may depend on them, and a warning names them: in the name of a
 // directory or file that exists, and in secrets, which other nodes and clients share.
 
-import { bareValue } from "../lib/user-text.ts";
+import { bareValue } from "../lib/text/user-text.ts";
 import type { ConfigNotice } from "./findings.ts";
 import { specOf, type Variable } from "./schema.ts";
 import { parseTokens, unquotedList } from "./tokens.ts";

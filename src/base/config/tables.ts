@@ -1,7 +1,7 @@
 // Reads the settings that are tables by name, such as `[users.NAME]`, and the secrets in them. No problem shows a value.
 
 import * as v from "valibot";
-import { bareValue, UNICODE } from "../lib/user-text.ts";
+import { bareValue, UNICODE } from "../lib/text/user-text.ts";
 import type { Findings } from "./findings.ts";
 
 /** The name of a table, which is also that of a topic. */

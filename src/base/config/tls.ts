@@ -3,7 +3,7 @@
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
-import { UNICODE } from "../lib/user-text.ts";
+import { UNICODE } from "../lib/text/user-text.ts";
 import type { ConfigProblem } from "./findings.ts";
 import { cleanPem } from "./pem.ts";
 import type { Variable } from "./schema.ts";

@@ -4,7 +4,7 @@
 // The text after an `@` is a rate limit when it begins with a digit, and a scope otherwise.
 
 import { fail, type Result, succeed } from "../lib/result.ts";
-import { bareValue } from "../lib/user-text.ts";
+import { bareValue } from "../lib/text/user-text.ts";
 import type { ConfigNotice } from "./findings.ts";
 
 /** What a token permits; each level includes the one before it. */

@@ -2,7 +2,7 @@
 //
 //   key: see `job-key.ts`        value: hash of the record's key u32
 
-import { ByteWriter, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, viewOf } from "../lib/codecs/bytes.ts";
 import { type JobLocation, jobKeyOf, type QueueIds } from "./job-key.ts";
 import { KEYED_TABLE, type KeyedCommand } from "./keyed-commands.ts";
 

@@ -1,6 +1,6 @@
 // Writes the `chunk` command in place, on the hot path. `CommandCursor` reads it.
 
-import { putU64 } from "../lib/bytes.ts";
+import { putU64 } from "../lib/codecs/bytes.ts";
 import {
   BATCH_FIELD_BYTES,
   BATCH_GUARD,

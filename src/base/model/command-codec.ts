@@ -5,7 +5,7 @@
 //   kind u8 | body length u24 | body
 
 import { assert } from "../lib/assert.ts";
-import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { type Membership, parseMembership } from "./cluster.ts";
 import {
   KEYED_FIXED_BYTES,

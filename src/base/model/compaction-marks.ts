@@ -4,7 +4,7 @@
 //   compactionMarks   no key   value: clean to u64 | clean at ms u64 | purge to u64 | removed bytes u64
 //                              and, unless both are 0: thorough from u64 | released to u64
 
-import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { KEYED_TABLE, type KeyedAddress, type KeyedCommand, NO_KEY } from "./keyed-commands.ts";
 
 /** The marks of one partition. */

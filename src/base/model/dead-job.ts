@@ -2,7 +2,7 @@
 //
 //   key: see `job-key.ts`        value: time u64 | attempts u16 | reason as UTF-8 [| 0xff | stack trace as UTF-8]
 
-import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { type JobLocation, jobKeyOf, offsetOfJobKey, type QueueIds } from "./job-key.ts";
 import { KEYED_TABLE, type KeyedAddress, type KeyedCommand } from "./keyed-commands.ts";
 import type { JobFailure } from "./queue.ts";

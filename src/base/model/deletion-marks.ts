@@ -3,7 +3,7 @@
 //
 //   deletionMarks   no key   value: known from u64 | expired to u64
 
-import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { KEYED_TABLE, type KeyedAddress, type KeyedCommand, NO_KEY } from "./keyed-commands.ts";
 
 /** The marks of one partition. */

@@ -1,6 +1,6 @@
 // Keeps the due time of a delayed job whose record is appended again, as by a reload or a restore.
 
-import { decodeLatin1 } from "../lib/bytes.ts";
+import { decodeLatin1 } from "../lib/codecs/bytes.ts";
 import { type Header, textHeader } from "./header-list.ts";
 import { DELAY_HEADER, NOT_BEFORE_HEADER } from "./queue.ts";
 

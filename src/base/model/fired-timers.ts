@@ -2,8 +2,8 @@
 //
 //   key: 255, which begins no name | 11 bytes of the SHA-256 of the name      value: the first 16 bytes of its row
 
-import { getU64, viewOf } from "../lib/bytes.ts";
-import { sha256Into } from "../lib/checksum.ts";
+import { getU64, viewOf } from "../lib/codecs/bytes.ts";
+import { sha256Into } from "../lib/codecs/checksum.ts";
 import { encodeRow, firedRow } from "./schedule.ts";
 
 const MARK = 255;

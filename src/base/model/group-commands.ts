@@ -1,6 +1,6 @@
 // Encodes the log commands that set a consumer group's committed offset, and the hour of the group's last commit.
 
-import type { ByteWriter } from "../lib/bytes.ts";
+import type { ByteWriter } from "../lib/codecs/bytes.ts";
 import {
   COMMAND,
   COMMAND_HEADER_BYTES,

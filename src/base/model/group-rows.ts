@@ -3,7 +3,7 @@
 //   key    name length u16 | group name | part u8 | member id
 //   head   kind u8 | log id 8 | sum of the checksums of the other rows u32 | state of the group
 
-import { ByteWriter, decodeText, encodeText, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, viewOf } from "../lib/codecs/bytes.ts";
 import { KEYED_TABLE, type KeyedAddress } from "./keyed-commands.ts";
 
 /** The protocols of groups. Each has its own encoding of states. The numbers are part of the file format. */

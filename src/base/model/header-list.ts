@@ -2,7 +2,7 @@
 // in JSON: `headers`, an object of texts, and `header_list`, which loses nothing.
 
 import { isUtf8 } from "node:buffer";
-import { decodeLatin1, decodeText, encodeText } from "../lib/bytes.ts";
+import { decodeLatin1, decodeText, encodeText } from "../lib/codecs/bytes.ts";
 import { type PackedHeaders, type PackedRecord, packedHeadersOf } from "./packed-headers.ts";
 import type { PlainRecord } from "./produce.ts";
 import { eachHeader, putVarint, type RecordCursor, traitsOf, varintSize } from "./record.ts";

@@ -1,6 +1,6 @@
 // Builds the refusal of a request parameter, with the beginning of the value that it had.
 
-import { Decimal } from "../lib/decimal.ts";
+import { Decimal } from "../lib/text/decimal.ts";
 import type { Refusal } from "./errors.ts";
 import { refuse } from "./errors.ts";
 

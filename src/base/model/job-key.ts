@@ -2,7 +2,7 @@
 //
 //   queue id u32 | offset u64
 
-import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { KEYED_TABLE, type KeyedAddress } from "./keyed-commands.ts";
 
 /** Identifies a work queue. */

@@ -3,7 +3,7 @@
 //
 //   topic id u32 | partition u16 | table u16 | key length u16 | key | value
 
-import { type ByteWriter, encodeText } from "../lib/bytes.ts";
+import { type ByteWriter, encodeText } from "../lib/codecs/bytes.ts";
 
 /** The tables of keyed commands. The numbers are part of the file format. A new table needs a new feature level. */
 export const KEYED_TABLE = {

@@ -3,7 +3,7 @@
 //   kvPut      namespace u32 | key length u16 | zero u16 | cas u64 | deadline ms u64, 0: none | key | value
 //   kvDeleted  namespace u32 | key length u16 | isExpired u16 | cas u64 | key
 
-import { type ByteWriter, getU64 } from "../lib/bytes.ts";
+import { type ByteWriter, getU64 } from "../lib/codecs/bytes.ts";
 import {
   COMMAND,
   COMMAND_HEADER_BYTES,

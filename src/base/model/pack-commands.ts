@@ -5,7 +5,7 @@
 //                                                 | records bound u64 (optional)
 //   packsDropped  no key                   value: first number kept u64
 
-import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { KEYED_TABLE, type KeyedAddress, type KeyedCommand, NO_KEY } from "./keyed-commands.ts";
 
 /** Packs of a topic with consecutive numbers, which one writer has uploaded to the folder of one cluster. */

@@ -1,7 +1,7 @@
 // Reads and changes the headers of a record in their stored encoding. It keeps no object per header, because a stored record
 // can have half a million in each MiB.
 
-import { ByteWriter, decodeLatin1, decodeText, encodeText } from "../lib/bytes.ts";
+import { ByteWriter, decodeLatin1, decodeText, encodeText } from "../lib/codecs/bytes.ts";
 import type { PlainRecord } from "./produce.ts";
 import {
   eachHeader,

@@ -4,7 +4,7 @@
 //   key:   producer id u64
 //   value: time u64 | next sequence u32 | epoch u16 | batches u16 | newest batch first: first offset u64 | count u32
 
-import { type ByteWriter, getU64, putU64, viewOf } from "../lib/bytes.ts";
+import { type ByteWriter, getU64, putU64, viewOf } from "../lib/codecs/bytes.ts";
 import { COMMAND, COMMAND_HEADER_BYTES, finishCommand } from "./command-codec.ts";
 import { KEYED_FIXED_BYTES, KEYED_TABLE } from "./keyed-commands.ts";
 

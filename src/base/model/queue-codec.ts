@@ -5,8 +5,8 @@
 //
 // The head of a key's backlog has all 16 bits of flags and attempts set, and its number of followers in place of the tag.
 
-import { type ByteWriter, getU64 } from "../lib/bytes.ts";
-import type { Fingerprint } from "../lib/checksum.ts";
+import { type ByteWriter, getU64 } from "../lib/codecs/bytes.ts";
+import type { Fingerprint } from "../lib/codecs/checksum.ts";
 import {
   COMMAND,
   COMMAND_HEADER_BYTES,

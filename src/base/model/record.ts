@@ -6,7 +6,7 @@
 // flags: 1 has a timestamp delta, 2 has a key, 4 has headers, 8 the value is null, 16 has an event time, 32 a header's
 // value is null, 128 has a codec. A hole, `64 | offsets, varint`, stands for records that compaction by key removed.
 
-import { sameBytes } from "../lib/bytes.ts";
+import { sameBytes } from "../lib/codecs/bytes.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
 
 /**

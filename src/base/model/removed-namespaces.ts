@@ -2,7 +2,7 @@
 //
 //   floor u64 | index u64 | highest id u32
 
-import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,

@@ -3,7 +3,7 @@
 //   of the cluster    16 random bytes, by which the log id differs from the cluster id
 //   of a partition    the plain bytes that it has lost, f64
 
-import { viewOf } from "../lib/bytes.ts";
+import { viewOf } from "../lib/codecs/bytes.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedCommand, NO_KEY } from "./keyed-commands.ts";
 
 const set = (topicId: number, partition: number, value: Uint8Array): KeyedCommand => ({

@@ -6,7 +6,7 @@
 //
 // The fields are the cron expression, the time zone, and the key, headers and value of the record. Length 0: absent.
 
-import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { type Refusal, refuse } from "./errors.ts";
 import type { PlainRecord } from "./produce.ts";
 import { traitsOf } from "./record.ts";

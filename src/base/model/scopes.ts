@@ -1,8 +1,8 @@
 // The topics of a token as one string, so that scopes can be compared, stored and shown: patterns like `orders` and `payments.*`,
 // sorted and joined by `+`. Tokens for the same topics have the same string.
 
-import { encodeText } from "../lib/bytes.ts";
-import { crc32, hash32 } from "../lib/checksum.ts";
+import { encodeText } from "../lib/codecs/bytes.ts";
+import { crc32, hash32 } from "../lib/codecs/checksum.ts";
 
 /** A set of topics and namespaces. */
 export type Scope = string;

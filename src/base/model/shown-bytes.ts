@@ -1,7 +1,7 @@
 // Shows a key or a value in JSON without changing a byte.
 
 import { isUtf8 } from "node:buffer";
-import { decodeText } from "../lib/bytes.ts";
+import { decodeText } from "../lib/codecs/bytes.ts";
 
 /** A character has up to three bytes after its first. */
 const CONTINUATION_BYTES_MAX = 3;

@@ -1,7 +1,7 @@
 // The settings of a work queue under the names that users know: in replies, and in the report of a repair.
 
 import { isUtf8 } from "node:buffer";
-import { decodeText } from "../lib/bytes.ts";
+import { decodeText } from "../lib/codecs/bytes.ts";
 import type { QueueSettings } from "./queue.ts";
 
 /** All settings of a queue. */

@@ -1,6 +1,6 @@
 // A schedule in the fields that set it again: for replies, and for the report of a repair.
 
-import { decodeText } from "../lib/bytes.ts";
+import { decodeText } from "../lib/codecs/bytes.ts";
 import { headerListOf, isText, listedHeaders } from "./header-list.ts";
 import type { PlainRecord } from "./produce.ts";
 import { RECORD_HAS_NULL_HEADERS } from "./record.ts";

@@ -1,7 +1,7 @@
 // The headers of W3C Trace Context in a record. Each attempt of a write has its own span, so they are no part of the content
 // by which a repeat under an idempotency key is recognised.
 
-import { ByteWriter, encodeText, sameBytes } from "../lib/bytes.ts";
+import { ByteWriter, encodeText, sameBytes } from "../lib/codecs/bytes.ts";
 import type { PlainRecord } from "./produce.ts";
 import { eachHeader, RECORD_HAS_NULL_HEADERS } from "./record.ts";
 

@@ -7,7 +7,7 @@
 //   transactionRange   key: first offset u64      value: next offset u64 | number u64
 //   positionPending    key: number u64 | group    value: next offset + 1 u64 | order u64 | leader epoch i32 | metadata
 
-import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import type { GroupNote } from "./group-commands.ts";
 import {
   KEYED_NO_TOPIC,

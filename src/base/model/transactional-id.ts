@@ -9,7 +9,7 @@
 //   claim: only with flag 32:
 //          rank u32 | topics u16 | reach bytes u16 | each topic's id u32 | reach as UTF-8
 
-import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/codecs/bytes.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedAddress } from "./keyed-commands.ts";
 import { EPOCH_MAX } from "./producer-codec.ts";
 import { ALL_TOPICS, type Scope, STORED_CHARS_MAX, storedScope } from "./scopes.ts";

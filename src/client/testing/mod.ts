@@ -2,7 +2,7 @@
 // package, whose `ayder` command it starts. No node outlives the process that started it, and no data outlives its node.
 
 import { join } from "node:path";
-import { Ayder } from "../client/mod.ts";
+import { Ayder } from "../mod.ts";
 import { KeptNode } from "./kept-node.ts";
 
 /** How a node differs from the default. */

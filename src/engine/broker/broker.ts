@@ -13,9 +13,9 @@
 //
 // A re-sync replaces the replica, and with it the broker. `waiting-broker.ts` stands in meanwhile.
 
-import { encodeText } from "../../base/lib/bytes.ts";
-import { atOnce } from "../../base/lib/later.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { type Result, succeed } from "../../base/lib/result.ts";
+import { atOnce } from "../../base/lib/runtime/later.ts";
 import type { BatchRequest } from "../../base/model/batch.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
 import type { DeletionMarks } from "../../base/model/deletion-marks.ts";

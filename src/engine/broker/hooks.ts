@@ -1,7 +1,7 @@
 // Stores the verified events of webhooks on the leader, each once. A record and the memory of its event share one log entry.
 // The memory ends at its time or with its topic, and never to make room: at the limit, new events are refused.
 
-import { decodeLatin1 } from "../../base/lib/bytes.ts";
+import { decodeLatin1 } from "../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { encodeCommand, putCommand } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";

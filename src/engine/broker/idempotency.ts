@@ -2,8 +2,8 @@
 // flight. A repeated request waits for the outcome of the original request and gets the same answer. The keys of refused
 // requests are not stored.
 
-import { encodeText } from "../../base/lib/bytes.ts";
-import { Fingerprint, hash32 } from "../../base/lib/checksum.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
+import { Fingerprint, hash32 } from "../../base/lib/codecs/checksum.ts";
 import { newRemembered, putRemembered, type Remembered } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { DUPLICATE, NO_ENTRY, SYNCED } from "../../base/model/produce.ts";

@@ -1,7 +1,7 @@
 // Follows the applied idempotency keys, on every node, and knows how many each scope has and which are its newest. It works only
 // while tokens have scopes, and is built again when they change.
 
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { newRemembered, type Remembered } from "../../base/model/command-codec.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import type { Shares } from "../../base/model/shares.ts";

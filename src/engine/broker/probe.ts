@@ -1,7 +1,7 @@
 // Statistics of the replica for metrics. They are read when metrics are scraped, so that they cost the hot path nothing.
 
-import { decodeText, encodeText } from "../../base/lib/bytes.ts";
-import type { Histogram } from "../../base/lib/histogram.ts";
+import { decodeText, encodeText } from "../../base/lib/codecs/bytes.ts";
+import type { Histogram } from "../../base/lib/collections/histogram.ts";
 import type { HeldBytes } from "../log/mod.ts";
 import type { Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";

@@ -1,7 +1,7 @@
 // Decides batches whose records each have their own key, headers, partition and idempotency key. A refused record does not
 // stop the others. All accepted records go into one log entry, together with the idempotency key of the batch.
 
-import { ByteWriter, encodeText } from "../../base/lib/bytes.ts";
+import { ByteWriter, encodeText } from "../../base/lib/codecs/bytes.ts";
 import type { BatchRecord, BatchRequest, BatchResult } from "../../base/model/batch.ts";
 import { CHUNK_COMMAND_BYTES } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";

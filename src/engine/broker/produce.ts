@@ -1,7 +1,7 @@
 // Validates produce requests on the leader: topic, partition, idempotency key, expected offset and free space. An accepted
 // request is encoded with its offsets into the log entry being built. A refused request never enters the log.
 
-import { encodeText } from "../../base/lib/bytes.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import type { Remembered } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { DUPLICATE, firstWrite, type ProduceRequest } from "../../base/model/produce.ts";

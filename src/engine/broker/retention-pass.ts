@@ -18,9 +18,9 @@
 //
 // The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
-import type { Agenda } from "../../base/lib/agenda.ts";
-import { atOnce } from "../../base/lib/later.ts";
+import type { Agenda } from "../../base/lib/collections/agenda.ts";
 import { type Result, succeed } from "../../base/lib/result.ts";
+import { atOnce } from "../../base/lib/runtime/later.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";

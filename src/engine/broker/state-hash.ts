@@ -2,7 +2,7 @@
 // describes a single moment, although the state changes between the steps of the computation. Hashing a million keys takes
 // a second.
 
-import { PrintSum } from "../../base/lib/checksum.ts";
+import { PrintSum } from "../../base/lib/codecs/checksum.ts";
 import { KvHash, type KvState } from "../kv/mod.ts";
 import type { Replica } from "../replica/mod.ts";
 import { TopicsHash, type TopicsState } from "../topics/mod.ts";

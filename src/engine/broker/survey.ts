@@ -1,7 +1,7 @@
 // Shows the monitor the topics, groups and queues of a node, one at a time.
 
-import type { Agenda } from "../../base/lib/agenda.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
+import type { Agenda } from "../../base/lib/collections/agenda.ts";
 import { hourOf, hoursBetween } from "../../base/model/group-commands.ts";
 import { REDRIVE_GROUP } from "../../base/model/queue.ts";
 import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";

@@ -2,7 +2,7 @@
 // only append times. No record with an event time of T or later was appended before T minus the lead, so a search by event
 // time begins there.
 
-import { ByteWriter, viewOf } from "../../base/lib/bytes.ts";
+import { ByteWriter, viewOf } from "../../base/lib/codecs/bytes.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { KEYED_TABLE, LEAD_MS_MIN, NO_KEY } from "../../base/model/keyed-commands.ts";
 import { EVENT_TIME_MS_MAX } from "../../base/model/record.ts";

@@ -15,7 +15,7 @@
 // A refusal that depends on the state waits for a quorum, because that state may include
 // uncommitted entries, or be that of a deposed leader.
 
-import { decodeLatin1, decodeText, encodeText } from "../../base/lib/bytes.ts";
+import { decodeLatin1, decodeText, encodeText } from "../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { CHUNK_COMMAND_BYTES } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";

@@ -1,7 +1,7 @@
 // Registers readers that wait for records, a topic or a change of keys, and wakes readers when a topic is created or deleted.
 
-import { encodeText } from "../../base/lib/bytes.ts";
-import { hash32 } from "../../base/lib/checksum.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
+import { hash32 } from "../../base/lib/codecs/checksum.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
 import { removedNamespacesIn } from "../../base/model/removed-namespaces.ts";
 import { partitionKey } from "../log/mod.ts";

@@ -1,7 +1,7 @@
 // What all work with a bucket shares: its settings, its ports, the node's log, and what it reports.
 
-import { Histogram } from "../../base/lib/histogram.ts";
-import type { Logger } from "../../base/lib/logger.ts";
+import { Histogram } from "../../base/lib/collections/histogram.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import type { Shares } from "../../base/model/shares.ts";
 import type { Broker } from "../broker/mod.ts";
 import type { Replica } from "../replica/mod.ts";

@@ -1,6 +1,6 @@
 // Reads what only early releases have written into a bucket.
 
-import { encodeText } from "../../base/lib/bytes.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { type Heirs, readHeir, unlessDenied } from "./backup/heirs.ts";
 import { heirRecordKey } from "./layout.ts";
 import type { Bucket } from "./port.ts";

@@ -1,9 +1,9 @@
 // The hash of all keys and values, a part of the state hash by which nodes are compared. It depends neither on the order in
 // memory nor on whether expired tombstones have been freed.
 
-import { decodeLatin1, encodeText, putU64, viewOf } from "../../base/lib/bytes.ts";
-import type { PrintSum } from "../../base/lib/checksum.ts";
-import { Moment } from "../../base/lib/moment.ts";
+import { decodeLatin1, encodeText, putU64, viewOf } from "../../base/lib/codecs/bytes.ts";
+import type { PrintSum } from "../../base/lib/codecs/checksum.ts";
+import { Moment } from "../../base/lib/collections/moment.ts";
 import type { KeyItem, KeyWalk, Namespace } from "./namespace.ts";
 import type { KvState } from "./state.ts";
 

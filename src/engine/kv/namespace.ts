@@ -1,6 +1,6 @@
 // A namespace of the key-value store, and the views of its keys that readers get.
 
-import type { OrderedAddresses } from "../../base/lib/ordered-addresses.ts";
+import type { OrderedAddresses } from "../../base/lib/collections/ordered-addresses.ts";
 
 /** The null pointer among the memory addresses of keys and tombstones. */
 export const NONE = -1;

@@ -13,9 +13,9 @@
 //       address of the previous one f64 | address of the next one f64 | key
 
 import { assert } from "../../base/lib/assert.ts";
-import { DeadlineHeap } from "../../base/lib/deadline-heap.ts";
-import { OrderedAddresses } from "../../base/lib/ordered-addresses.ts";
-import { positionOf, SlotArena } from "../../base/lib/slot-arena.ts";
+import { DeadlineHeap } from "../../base/lib/collections/deadline-heap.ts";
+import { OrderedAddresses } from "../../base/lib/collections/ordered-addresses.ts";
+import { positionOf, SlotArena } from "../../base/lib/collections/slot-arena.ts";
 import {
   COMMAND,
   type CommandCursor,

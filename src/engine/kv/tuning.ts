@@ -1,7 +1,7 @@
 // Thresholds of the key-value store: sizes at which it changes its behaviour. Production uses `KV_TUNING`. The simulators choose
 // small values at random, so that ten keys are enough to reach code that production reaches with a million.
 
-import type { ArenaTuning } from "../../base/lib/slot-arena.ts";
+import type { ArenaTuning } from "../../base/lib/collections/slot-arena.ts";
 
 /** Thresholds for the memory management of the key-value store. */
 export interface KvTuning extends ArenaTuning {

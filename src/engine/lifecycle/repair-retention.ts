@@ -1,7 +1,7 @@
 // Stops retention and compaction in a log that a repair cuts. A lost entry may have lengthened any limit, so the older one
 // could delete intact records at the next start.
 
-import { ByteWriter } from "../../base/lib/bytes.ts";
+import { ByteWriter } from "../../base/lib/codecs/bytes.ts";
 import {
   type ControlCommand,
   RETENTION_ALL_PARTITIONS,

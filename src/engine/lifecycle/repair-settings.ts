@@ -1,6 +1,6 @@
 // The settings, queues and schedules that the intact commands behind a repair's cut have changed. A repair only reports them.
 
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { RETENTION_ALL_PARTITIONS, RETENTION_ALL_TOPICS } from "../../base/model/command-codec.ts";
 import { isShortKey } from "../../base/model/fired-timers.ts";
 import type { QueueSettings } from "../../base/model/queue.ts";

@@ -16,7 +16,7 @@
 // stores the report of a repair that has begun, so an interrupted one is finished and not planned
 // anew.
 
-import { ByteWriter, decodeText, viewOf } from "../../base/lib/bytes.ts";
+import { ByteWriter, decodeText, viewOf } from "../../base/lib/codecs/bytes.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
 import { cancelMarkRemoved } from "../../base/model/cancel-mark.ts";
 import { putChunk } from "../../base/model/chunk-codec.ts";

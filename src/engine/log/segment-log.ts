@@ -17,7 +17,7 @@
 // and snapshot transfers on to `Maintenance` and `peer-repair/`. DESIGN.md in this folder has the design.
 
 import { assert } from "../../base/lib/assert.ts";
-import { doublingBounds, Histogram } from "../../base/lib/histogram.ts";
+import { doublingBounds, Histogram } from "../../base/lib/collections/histogram.ts";
 import type { BackupHead, OpenPart } from "./backup/format.ts";
 import type { KeyCompactor } from "./compaction/key-compactor.ts";
 import { countsOf } from "./counts.ts";

@@ -1,7 +1,7 @@
 // The jobs that verify one file of the log. For a copy of the file, they also return a checksum of the very bytes that they
 // have verified: the copy is read later and through another descriptor, so only an equal checksum shows that it is intact.
 
-import { crc32 } from "../../base/lib/checksum.ts";
+import { crc32 } from "../../base/lib/codecs/checksum.ts";
 import type { PlainFiles } from "./compression/plain-files.ts";
 import type { ReadableFiles } from "./disk.ts";
 import { scanArchive } from "./format/archive.ts";

@@ -12,7 +12,7 @@
 //  10 timeoutNow     11 readIndex  context u64       12 readIndexReply  context, index u64
 
 import { assert } from "../../base/lib/assert.ts";
-import { ByteWriter, encodeText, getU64, viewOf } from "../../base/lib/bytes.ts";
+import { ByteWriter, encodeText, getU64, viewOf } from "../../base/lib/codecs/bytes.ts";
 import { type RaftMessage, RUNS_MAX, type TermRun } from "./messages.ts";
 
 /** A Raft message type is encoded as its position in this list plus 1, so zeroed bytes are never a valid message. */

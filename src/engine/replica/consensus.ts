@@ -1,17 +1,17 @@
 // Drives the Raft state machine on one node: feeds it inputs, saves its term, vote and membership, and sends its messages.
 // All other results of an input go to the replica through `RaftEffects`.
 
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import { isMember, type Membership } from "../../base/model/cluster.ts";
 import { FEATURE_LEVEL } from "../../base/model/features.ts";
 import { type HardState, type Identity, SegmentLog } from "../log/mod.ts";
 import { createRaft, type RaftInput, type RaftReady, type RaftState, step } from "../raft/mod.ts";
+import type { RecoveredState } from "./entries/recovered-state.ts";
+import { PeerPositions } from "./membership/positions.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { type ControlMessage, encodeControl, encodeRaft } from "./peer-codec.ts";
+import { type ControlMessage, encodeControl, encodeRaft } from "./peers/peer-codec.ts";
 import type { Clock, PeerHello, RequestTurn, Transport } from "./ports.ts";
-import { PeerPositions } from "./positions.ts";
-import type { RecoveredState } from "./recovered-state.ts";
-import { RunningClock } from "./running-clock.ts";
+import { RunningClock } from "./time/running-clock.ts";
 import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
 const NONE: readonly never[] = [];

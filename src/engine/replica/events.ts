@@ -1,6 +1,6 @@
 // What a replica tells its broker.
 
-import type { Later } from "../../base/lib/later.ts";
+import type { Later } from "../../base/lib/runtime/later.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
 import type { RelayMessage } from "../../base/model/relayed.ts";
 

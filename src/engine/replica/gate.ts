@@ -1,9 +1,9 @@
 // Decides whether this node answers reads and accepts writes now, and how it refuses them otherwise.
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { guessHttpUrl } from "./addresses.ts";
-import type { UnappliedEntries } from "./apply.ts";
 import type { Consensus } from "./consensus.ts";
+import type { UnappliedEntries } from "./entries/apply.ts";
+import { guessHttpUrl } from "./membership/addresses.ts";
 import type { PeerAddress } from "./ports.ts";
 
 /** Bytes that a log write needs besides a request's data: write header, entry header, one batch descriptor, one idempotency key, padding. */

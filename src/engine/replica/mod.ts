@@ -4,15 +4,15 @@
 //
 // DESIGN.md has the design.
 
-export { Batcher } from "./batcher.ts";
-export { Forming, type ListedNode } from "./forming.ts";
-export { Deposed, type Term } from "./leadership.ts";
-export type { Members } from "./members.ts";
-export { ALONE, noPeers } from "./no-peers.ts";
+export { Batcher } from "./entries/batcher.ts";
+export { UNKNOWN } from "./entries/orphans.ts";
+export type { Pending } from "./entries/pending.ts";
+export { namespaceWaitKey, topicRecordsKey } from "./entries/waiters.ts";
+export { Deposed, type Term } from "./leader/leadership.ts";
+export { Forming, type ListedNode } from "./membership/forming.ts";
+export type { Members } from "./membership/members.ts";
 export type { ClusterOptions, Joining, ReplicaOptions } from "./options.ts";
-export { UNKNOWN } from "./orphans.ts";
-export type { Pending } from "./pending.ts";
+export { ALONE, noPeers } from "./peers/no-peers.ts";
 export type { Clock, Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";
 export { Replica } from "./replica.ts";
 export type { Tuning } from "./tuning.ts";
-export { namespaceWaitKey, topicRecordsKey } from "./waiters.ts";

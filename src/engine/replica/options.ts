@@ -1,7 +1,7 @@
 // The options of a replica: its dependencies, its settings, and the identity of its data directory.
 
-import type { Logger } from "../../base/lib/logger.ts";
-import type { LoopTrace } from "../../base/lib/loop-trace.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
+import type { LoopTrace } from "../../base/lib/runtime/loop-trace.ts";
 import type { ProduceSink, WriteConcern } from "../../base/model/produce.ts";
 import type { Disk, Identity, LogLimits } from "../log/mod.ts";
 import type { Clock, PeerAddress, RequestTurn, Transport } from "./ports.ts";

@@ -15,7 +15,7 @@
 // or when the node takes a new incarnation, the replica closes, and `onReplaced` asks for a new
 // one. DESIGN.md in this folder has the design.
 
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import type { Membership } from "../../base/model/cluster.ts";
 import { isAlone, isMember } from "../../base/model/cluster.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
@@ -34,40 +34,40 @@ import {
 } from "../log/mod.ts";
 import { type RaftState, termAt } from "../raft/mod.ts";
 import type { TopicsState } from "../topics/mod.ts";
-import { isOtherThan, peersOf } from "./addresses.ts";
-import type { Applier } from "./apply.ts";
-import type { Batcher } from "./batcher.ts";
-import { ClusterSettings } from "./cluster-settings.ts";
-import { Compaction } from "./compaction.ts";
 import { Consensus } from "./consensus.ts";
-import { DiskWatch } from "./disk-watch.ts";
-import { Elections } from "./elections.ts";
+import type { Applier } from "./entries/apply.ts";
+import type { Batcher } from "./entries/batcher.ts";
+import { Orphans } from "./entries/orphans.ts";
+import { PartitionOffsets } from "./entries/partition-offsets.ts";
+import { Reads } from "./entries/reads.ts";
+import { recoverState } from "./entries/recovered-state.ts";
+import { Concerns, EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./entries/waiters.ts";
+import { Writes } from "./entries/writes.ts";
 import { NO_EVENTS, type ReplicaEvents } from "./events.ts";
-import { Followers } from "./followers.ts";
 import { Gate } from "./gate.ts";
-import { HandOver } from "./hand-over.ts";
-import { Health } from "./health.ts";
-import { Inbox } from "./inbox.ts";
-import { Incarnations } from "./incarnations.ts";
-import { Intake } from "./intake.ts";
-import { LeaderChange } from "./leader-change.ts";
-import { Leadership } from "./leadership.ts";
-import { LogClock } from "./log-clock.ts";
-import { MaintenanceTimes } from "./maintenance-times.ts";
-import { MemberHolds } from "./member-holds.ts";
-import { Members } from "./members.ts";
+import { Elections } from "./leader/elections.ts";
+import { Followers } from "./leader/followers.ts";
+import { HandOver } from "./leader/hand-over.ts";
+import { Health } from "./leader/health.ts";
+import { LeaderChange } from "./leader/leader-change.ts";
+import { Leadership } from "./leader/leadership.ts";
+import { Compaction } from "./maintenance/compaction.ts";
+import { MaintenanceTimes } from "./maintenance/maintenance-times.ts";
+import { Slices } from "./maintenance/slices.ts";
+import { isOtherThan, peersOf } from "./membership/addresses.ts";
+import { ClusterSettings } from "./membership/cluster-settings.ts";
+import { Incarnations } from "./membership/incarnations.ts";
+import { MemberHolds } from "./membership/member-holds.ts";
+import { Members } from "./membership/members.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { Orphans } from "./orphans.ts";
-import { PartitionOffsets } from "./partition-offsets.ts";
-import type { UploadReport } from "./peer-codec.ts";
 import { PeerRepair } from "./peer-repair/peer-repair.ts";
+import { Inbox } from "./peers/inbox.ts";
+import { Intake } from "./peers/intake.ts";
+import type { UploadReport } from "./peers/peer-codec.ts";
 import type { Clock, PeerHello } from "./ports.ts";
-import { Reads } from "./reads.ts";
-import { recoverState } from "./recovered-state.ts";
-import { Slices } from "./slices.ts";
-import { TurnWatch } from "./turn-watch.ts";
-import { Concerns, EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
-import { Writes } from "./writes.ts";
+import { DiskWatch } from "./time/disk-watch.ts";
+import { LogClock } from "./time/log-clock.ts";
+import { TurnWatch } from "./time/turn-watch.ts";
 
 /** Ids of linearizable reads start at the wall clock times this number, so that they keep rising across restarts. */
 const READS_PER_MS = 1024;

@@ -1,8 +1,8 @@
 // The cancel marks of one work queue, as the log defines them. A mark is needed for as long as the queue may still read its
 // record: until the queue's position has passed it, and so has the head of its key's backlog, if there is one.
 
-import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
-import { DeadlineHeap } from "../../base/lib/deadline-heap.ts";
+import { type Fingerprint, PrintSum } from "../../base/lib/codecs/checksum.ts";
+import { DeadlineHeap } from "../../base/lib/collections/deadline-heap.ts";
 import { keyHashOfMark } from "../../base/model/cancel-mark.ts";
 import { type JobLocation, offsetOfJobKey } from "../../base/model/job-key.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";

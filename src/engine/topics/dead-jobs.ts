@@ -1,7 +1,7 @@
 // The dead jobs that one work queue keeps, as the log defines them.
 
-import { encodeText } from "../../base/lib/bytes.ts";
-import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
+import { type Fingerprint, PrintSum } from "../../base/lib/codecs/checksum.ts";
 import { charsOf, type DeadJob, decodeDeadJob } from "../../base/model/dead-job.ts";
 import { offsetOfJobKey } from "../../base/model/job-key.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";

@@ -1,8 +1,8 @@
 // Finds the topics of a consumer group without scanning all topics. It is a sorted list with one number for each committed
 // offset: 21 bits of the hash of the group's name, and then 32 bits of the topic's id.
 
-import { hash32 } from "../../base/lib/checksum.ts";
-import { OrderedAddresses } from "../../base/lib/ordered-addresses.ts";
+import { hash32 } from "../../base/lib/codecs/checksum.ts";
+import { OrderedAddresses } from "../../base/lib/collections/ordered-addresses.ts";
 
 const TOPIC_IDS = 2 ** 32;
 

@@ -1,7 +1,7 @@
 // What Kafka clients store beside a committed offset. Few positions have a note, so notes lie outside the table of offsets.
 
-import { decodeLatin1, viewOf } from "../../base/lib/bytes.ts";
-import { PrintSum } from "../../base/lib/checksum.ts";
+import { decodeLatin1, viewOf } from "../../base/lib/codecs/bytes.ts";
+import { PrintSum } from "../../base/lib/codecs/checksum.ts";
 import { type GroupNote, NO_NOTE } from "../../base/model/group-commands.ts";
 
 /** Memory of a note's objects and of its place in the map. */

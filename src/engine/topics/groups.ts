@@ -4,11 +4,11 @@
 //
 // slot: topic u32 | group length u16, partition u16 | committed offset f64 | hour of the last commit u32 | group
 
-import { decodeLatin1, decodeText, putU64, viewOf } from "../../base/lib/bytes.ts";
-import type { PrintSum } from "../../base/lib/checksum.ts";
-import { Moment } from "../../base/lib/moment.ts";
-import { OrderedAddresses } from "../../base/lib/ordered-addresses.ts";
-import { SlotArena } from "../../base/lib/slot-arena.ts";
+import { decodeLatin1, decodeText, putU64, viewOf } from "../../base/lib/codecs/bytes.ts";
+import type { PrintSum } from "../../base/lib/codecs/checksum.ts";
+import { Moment } from "../../base/lib/collections/moment.ts";
+import { OrderedAddresses } from "../../base/lib/collections/ordered-addresses.ts";
+import { SlotArena } from "../../base/lib/collections/slot-arena.ts";
 import { type GroupNote, NO_NOTE } from "../../base/model/group-commands.ts";
 import { GroupIndex } from "./group-index.ts";
 import { GroupNotes } from "./group-notes.ts";

@@ -5,11 +5,11 @@
 //
 // A checksum of 0 means none. Commands and the state hash leave it out, as the log of 0.4.0 did.
 
-import { AddressTable } from "../../base/lib/address-table.ts";
 import { assert } from "../../base/lib/assert.ts";
-import { sameBytes, viewOf } from "../../base/lib/bytes.ts";
-import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
-import { secretHash } from "../../base/lib/secret-hash.ts";
+import { sameBytes, viewOf } from "../../base/lib/codecs/bytes.ts";
+import { type Fingerprint, PrintSum } from "../../base/lib/codecs/checksum.ts";
+import { AddressTable } from "../../base/lib/collections/address-table.ts";
+import { secretHash } from "../../base/lib/collections/secret-hash.ts";
 import { KEYED_TABLE, type KeyedCommand } from "../../base/model/keyed-commands.ts";
 
 /** The length of an event's key. */

@@ -3,10 +3,10 @@
 //
 //   slot: key length u16 | value length u16 | row u32 | key | value
 
-import { AddressTable } from "../../base/lib/address-table.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
-import { type Fingerprint, hash32, PrintSum } from "../../base/lib/checksum.ts";
-import { SlotArena } from "../../base/lib/slot-arena.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
+import { type Fingerprint, hash32, PrintSum } from "../../base/lib/codecs/checksum.ts";
+import { AddressTable } from "../../base/lib/collections/address-table.ts";
+import { SlotArena } from "../../base/lib/collections/slot-arena.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedCommand } from "../../base/model/keyed-commands.ts";
 import { partsOfName } from "../../base/model/scopes.ts";
 import { idScopeOf, idTimeOf } from "../../base/model/transactional-id.ts";

@@ -6,8 +6,8 @@
 // slot: queue u32 | partition u16, attempts u16 | offset f64 | ready f64 | address of the next job of the key f64
 //       | backoff u32 | tag u32 | hash of the key u32 | position in a heap u32
 
-import { AddressTable } from "../../base/lib/address-table.ts";
-import { SlotArena } from "../../base/lib/slot-arena.ts";
+import { AddressTable } from "../../base/lib/collections/address-table.ts";
+import { SlotArena } from "../../base/lib/collections/slot-arena.ts";
 import type { TrackedJob } from "../../base/model/queue.ts";
 import {
   packedAttemptsOf,

@@ -4,11 +4,11 @@
 // slot: hash u32 | key length u16, partition u16 | topic u32 | count u32 | first offset f64 | tag f64 | fingerprint u32 u32
 //       | detail length u32 | key | detail
 
-import { AddressTable } from "../../base/lib/address-table.ts";
 import { assert } from "../../base/lib/assert.ts";
-import { align8, sameBytes, viewOf } from "../../base/lib/bytes.ts";
-import { hash32 } from "../../base/lib/checksum.ts";
-import { secretHash } from "../../base/lib/secret-hash.ts";
+import { align8, sameBytes, viewOf } from "../../base/lib/codecs/bytes.ts";
+import { hash32 } from "../../base/lib/codecs/checksum.ts";
+import { AddressTable } from "../../base/lib/collections/address-table.ts";
+import { secretHash } from "../../base/lib/collections/secret-hash.ts";
 import type { Remembered } from "../../base/model/command-codec.ts";
 import type { TopicsTuning } from "./tuning.ts";
 

@@ -1,8 +1,8 @@
 // The values of keyed commands (`model/keyed-commands.ts`) in memory, for the tables that change rarely. Whoever writes to
 // a table limits the number and size of its values.
 
-import { decodeLatin1 } from "../../base/lib/bytes.ts";
-import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
+import { decodeLatin1 } from "../../base/lib/codecs/bytes.ts";
+import { type Fingerprint, PrintSum } from "../../base/lib/codecs/checksum.ts";
 import type { KeyedAddress, KeyedCommand } from "../../base/model/keyed-commands.ts";
 
 /** A stored value with its place. */

@@ -1,6 +1,6 @@
 // The allowed names of topics, consumer groups and namespaces, and the partition that a record key belongs to.
 
-import { crc32, hash32, murmur2 } from "../../base/lib/checksum.ts";
+import { crc32, hash32, murmur2 } from "../../base/lib/codecs/checksum.ts";
 
 const NAME = /^[A-Za-z0-9._-]{1,249}$/;
 

@@ -3,8 +3,8 @@
 //
 //   row: older row i32 | newer row i32 | the body of the producer's last command
 
-import { AddressTable } from "../../base/lib/address-table.ts";
-import { viewOf } from "../../base/lib/bytes.ts";
+import { viewOf } from "../../base/lib/codecs/bytes.ts";
+import { AddressTable } from "../../base/lib/collections/address-table.ts";
 import { COMMAND, type CommandCursor } from "../../base/model/command-codec.ts";
 import {
   newProducerState,

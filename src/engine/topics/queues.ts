@@ -17,7 +17,7 @@
 // `broker/queues/DESIGN.md` has the design.
 
 import { assert } from "../../base/lib/assert.ts";
-import type { PrintSum } from "../../base/lib/checksum.ts";
+import type { PrintSum } from "../../base/lib/codecs/checksum.ts";
 import {
   COMMAND,
   type CommandCursor,

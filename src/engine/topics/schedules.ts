@@ -3,10 +3,10 @@
 //
 //   place in the heap u32 | topic id u32 | name length u16 | row length u32 | name | row
 
-import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
-import { DeadlineHeap } from "../../base/lib/deadline-heap.ts";
-import { type Compare, OrderedAddresses } from "../../base/lib/ordered-addresses.ts";
-import { SlotArena } from "../../base/lib/slot-arena.ts";
+import { type Fingerprint, PrintSum } from "../../base/lib/codecs/checksum.ts";
+import { DeadlineHeap } from "../../base/lib/collections/deadline-heap.ts";
+import { type Compare, OrderedAddresses } from "../../base/lib/collections/ordered-addresses.ts";
+import { SlotArena } from "../../base/lib/collections/slot-arena.ts";
 import { isFired, isShortKey, SHORT_LENGTHS } from "../../base/model/fired-timers.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
 import { dueMsOf } from "../../base/model/schedule.ts";

@@ -1,8 +1,8 @@
 // The hash of topics, groups and idempotency keys, a part of the state hash by which nodes are compared. It does not depend
 // on the order in memory.
 
-import { encodeText, putU64, viewOf } from "../../base/lib/bytes.ts";
-import type { PrintSum } from "../../base/lib/checksum.ts";
+import { encodeText, putU64, viewOf } from "../../base/lib/codecs/bytes.ts";
+import type { PrintSum } from "../../base/lib/codecs/checksum.ts";
 import type { GroupWalk } from "./groups.ts";
 import type { TopicsState } from "./state.ts";
 import type { Topic } from "./topic.ts";

@@ -15,9 +15,9 @@
 //
 // A change also calls `touch`, by which retention and the monitor learn which topics to visit.
 
-import { Agenda } from "../../base/lib/agenda.ts";
 import { assert } from "../../base/lib/assert.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
+import { Agenda } from "../../base/lib/collections/agenda.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
 import {
   COMMAND,

@@ -3,8 +3,8 @@
 //
 // In a queue that is ordered by key, only the first job of a key's chain is in a heap. When it is settled, the next one follows.
 
-import { PrintSum } from "../../base/lib/checksum.ts";
-import { DeadlineHeap } from "../../base/lib/deadline-heap.ts";
+import { PrintSum } from "../../base/lib/codecs/checksum.ts";
+import { DeadlineHeap } from "../../base/lib/collections/deadline-heap.ts";
 import type { TrackedJob } from "../../base/model/queue.ts";
 import { printJob } from "../../base/model/queue-codec.ts";
 import { type JobTable, NONE, NOWHERE } from "./job-table.ts";

@@ -2,8 +2,8 @@
 // partition. Saved state has the commands in another order than the log, so each command stands for itself.
 
 import { assert } from "../../base/lib/assert.ts";
-import { getU64, viewOf } from "../../base/lib/bytes.ts";
-import { PrintSum } from "../../base/lib/checksum.ts";
+import { getU64, viewOf } from "../../base/lib/codecs/bytes.ts";
+import { PrintSum } from "../../base/lib/codecs/checksum.ts";
 import { KEYED_TABLE, type KeyedCommand } from "../../base/model/keyed-commands.ts";
 import { STATE } from "../../base/model/memory-classes.ts";
 import {

@@ -1,6 +1,6 @@
 // The accumulators of a query's aggregate functions: each holds one aggregate's state for one group. Counts and sums are exact.
 
-import type { Numeric } from "../../base/lib/decimal.ts";
+import type { Numeric } from "../../base/lib/text/decimal.ts";
 import {
   compareNumbers,
   identityOf,

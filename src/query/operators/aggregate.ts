@@ -2,8 +2,8 @@
 // Records are in the same group when the `group_by` fields have equal values of the same type; a missing field counts as
 // null.
 
-import { nearestOf } from "../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import { nearestOf } from "../../base/lib/text/nearest.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Accumulator } from "./accumulators.ts";
 import { identityOf, keyText, type Value } from "./compare.ts";

@@ -1,9 +1,14 @@
 // Defines how values compare, for filters, joins, groups and aggregates. docs/guides/queries.md has a table of
 // the cases, and test/quick/unit/streams/compare.test.ts checks them.
 
-import { Decimal, exactNumber, NUMBER_CHARS_MAX, type Numeric } from "../../base/lib/decimal.ts";
-import { type Json, writeJson } from "../../base/lib/json.ts";
-import { nanosInText, timeInText } from "../../base/lib/time-text.ts";
+import { type Json, writeJson } from "../../base/lib/json/json.ts";
+import {
+  Decimal,
+  exactNumber,
+  NUMBER_CHARS_MAX,
+  type Numeric,
+} from "../../base/lib/text/decimal.ts";
+import { nanosInText, timeInText } from "../../base/lib/text/time-text.ts";
 
 /** A value in a decoded record. Numbers are finite, and keep all digits that they have in the record. */
 export type Value = Json;

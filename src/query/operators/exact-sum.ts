@@ -1,6 +1,6 @@
 // Adds numbers without rounding, almost as fast as doubles: 0.1 + 0.2 is 0.3.
 
-import { Decimal, type Numeric } from "../../base/lib/decimal.ts";
+import { Decimal, type Numeric } from "../../base/lib/text/decimal.ts";
 
 /** Powers of ten that scale most decimal numbers to integers, which can be added exactly. */
 const POWERS = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];

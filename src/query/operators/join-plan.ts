@@ -1,7 +1,7 @@
 // Checks the definition of a join, and compiles what it does with the records of each side.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
-import type { TimeUnit } from "../../base/lib/time-number.ts";
+import type { TimeUnit } from "../../base/lib/text/time-number.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { fieldsIn, MissingFields } from "./omissions.ts";
 import { compilePaths, invalid, type Read } from "./path.ts";

@@ -1,6 +1,6 @@
 // Tells when an answer rests on fewer records than its request suggests: a field is in no record, or many records were left out.
 
-import { nearField } from "../../base/lib/nearest.ts";
+import { nearField } from "../../base/lib/text/nearest.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Value } from "./compare.ts";
 import { compilePath, isFields, type Read } from "./path.ts";

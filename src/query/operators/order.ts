@@ -1,6 +1,6 @@
 // Compiles a query's `order_by`. The order is total: booleans, numbers, times, other texts, lists and objects, and then null and missing fields.
 
-import { writeJson } from "../../base/lib/json.ts";
+import { writeJson } from "../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { compareNumbers, compareTexts, isNumber, sortTexts, type Value } from "./compare.ts";

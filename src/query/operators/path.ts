@@ -1,9 +1,9 @@
 // Reads a part of a record for a query by its path: a field of the value such as `user.name` or `tags.0`, or metadata of
 // the record such as `$offset`.
 
-import { Decimal } from "../../base/lib/decimal.ts";
-import { nearestOf } from "../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import { Decimal } from "../../base/lib/text/decimal.ts";
+import { nearestOf } from "../../base/lib/text/nearest.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Fields, Value } from "./compare.ts";
 import type { StreamRecord } from "./record.ts";

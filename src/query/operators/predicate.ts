@@ -2,7 +2,7 @@
 // `not` match missing fields.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
-import { isAmbiguousDate } from "../../base/lib/time-text.ts";
+import { isAmbiguousDate } from "../../base/lib/text/time-text.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import {
   compare,

@@ -1,7 +1,7 @@
 // A sorted collection of numbers with access by rank, for percentiles. The numbers are kept in many short lists, so that
 // an insertion moves only a few of them.
 
-import type { Numeric } from "../../base/lib/decimal.ts";
+import type { Numeric } from "../../base/lib/text/decimal.ts";
 import { compareNumbers } from "./compare.ts";
 
 /** Maximum length of one sublist in a sorted collection of numbers; a longer sublist is split. */

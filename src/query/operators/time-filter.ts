@@ -1,9 +1,9 @@
 // Compares a field with a time in a filter condition. A filter has no `unit`, so a number that is compared with a written
 // time is read in the unit that its size suggests. Joins do not guess: they hash their keys before they see the other side.
 
-import { Decimal, type Numeric } from "../../base/lib/decimal.ts";
-import { likelyUnit, type TimeUnit, UNIT_NAMES } from "../../base/lib/time-number.ts";
-import { nanosInText, timeInDigits } from "../../base/lib/time-text.ts";
+import { Decimal, type Numeric } from "../../base/lib/text/decimal.ts";
+import { likelyUnit, type TimeUnit, UNIT_NAMES } from "../../base/lib/text/time-number.ts";
+import { nanosInText, timeInDigits } from "../../base/lib/text/time-text.ts";
 import { compareNumbers, numberOf, type Value } from "./compare.ts";
 
 /** A time in nanoseconds since 1970, and the form in which it was written. */

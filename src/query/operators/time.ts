@@ -1,9 +1,9 @@
 // Reads the timestamp of a record for queries, in milliseconds, and formats times as ISO 8601. This file never reads the clock.
 
-import { Decimal, type Numeric } from "../../base/lib/decimal.ts";
 import { type Result, succeed } from "../../base/lib/result.ts";
-import { likelyUnit, type TimeUnit, UNIT_NAMES } from "../../base/lib/time-number.ts";
-import { timeInDigits, timeInText } from "../../base/lib/time-text.ts";
+import { Decimal, type Numeric } from "../../base/lib/text/decimal.ts";
+import { likelyUnit, type TimeUnit, UNIT_NAMES } from "../../base/lib/text/time-number.ts";
+import { timeInDigits, timeInText } from "../../base/lib/text/time-text.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { excerptOf, numberOf, type Value } from "./compare.ts";
 import { compilePath, type Read } from "./path.ts";

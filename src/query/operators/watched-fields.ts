@@ -1,7 +1,7 @@
 // Samples the fields that a query adds up or orders, and warns of strings that it cannot read as their quantity.
 
-import { writeJson } from "../../base/lib/json.ts";
-import { timeInText } from "../../base/lib/time-text.ts";
+import { writeJson } from "../../base/lib/json/json.ts";
+import { timeInText } from "../../base/lib/text/time-text.ts";
 import { isNumber } from "./compare.ts";
 import type { MeasureSpec } from "./measures.ts";
 import type { OrderField } from "./order.ts";

@@ -3,7 +3,7 @@
 // their end. A session ends when there is no record for longer than `gap_ms`.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
-import type { TimeUnit } from "../../base/lib/time-number.ts";
+import type { TimeUnit } from "../../base/lib/text/time-number.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { invalid } from "./path.ts";
 import { TIME_MS_MAX, Times } from "./time.ts";

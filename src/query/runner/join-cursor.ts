@@ -3,7 +3,7 @@
 
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import * as v from "valibot";
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import type { SavedJoin } from "../operators/mod.ts";
 
 /** Bounds the unpacked head, which has some numbers for each partition. */

@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { limits } from "../../base/config/mod.ts";
-import { reserveBytesOf } from "../../base/lib/process-memory.ts";
+import { reserveBytesOf } from "../../base/lib/runtime/process-memory.ts";
 
 /** How fast a process is assumed to fill new memory: 2 GB a second. */
 const GROWTH_BYTES_PER_MS = 2_000_000;

@@ -2,8 +2,8 @@
 //   length of the body u32 | length of the JSON text u32 | body | JSON text
 // The node sends a request. The process then sends messages (`Question`) one at a time; the last has its result.
 
-import { ByteWriter, decodeText, encodeText, viewOf } from "../../base/lib/bytes.ts";
-import { type Json, parseJson, writeJson } from "../../base/lib/json.ts";
+import { ByteWriter, decodeText, encodeText, viewOf } from "../../base/lib/codecs/bytes.ts";
+import { type Json, parseJson, writeJson } from "../../base/lib/json/json.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { DecodeRequest } from "./decode-request.ts";
 import type { SqlEngine, SqlRequest } from "./sql-request.ts";

@@ -18,9 +18,9 @@
 
 import { limits } from "../../base/config/mod.ts";
 import { assert } from "../../base/lib/assert.ts";
-import { type ByteWriter, encodeText } from "../../base/lib/bytes.ts";
-import type { Logger } from "../../base/lib/logger.ts";
+import { type ByteWriter, encodeText } from "../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SchemasSource } from "./decode-request.ts";

@@ -1,6 +1,6 @@
 // Encodes the records that the node sends to a query process: slices of the log, each of one partition.
 
-import { type ByteWriter, viewOf } from "../../base/lib/bytes.ts";
+import { type ByteWriter, viewOf } from "../../base/lib/codecs/bytes.ts";
 import type { RecordSlice } from "../../base/model/record.ts";
 
 /**

@@ -2,7 +2,7 @@
 // others close. Waiting connections cost this process nothing, and existing connections are served as usual.
 
 import { limits } from "../../base/config/mod.ts";
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 
 /** Counting the open connections may take at most 1/100 of the thread's time: on old kernels it requires listing all file descriptors. */
 const CHECK_COST_FACTOR = 100;

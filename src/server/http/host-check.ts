@@ -1,6 +1,6 @@
 // Keeps other machines from using the publicly known token: through a web page, or through a proxy.
 
-import { isLoopback, isLoopbackAuthority, plainAddress } from "../../base/lib/loopback.ts";
+import { isLoopback, isLoopbackAuthority, plainAddress } from "../../base/lib/text/loopback.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { refuse } from "../../base/model/errors.ts";
 import type { WriteServices } from "./services.ts";

@@ -3,7 +3,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../base/config/mod.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { invalidParameter } from "../../base/model/invalid-parameter.ts";

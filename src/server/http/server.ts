@@ -15,9 +15,9 @@
 // serving if no thread can start.
 
 import { type Config, limits } from "../../base/config/mod.ts";
-import type { Logger } from "../../base/lib/logger.ts";
-import { LoopTrace } from "../../base/lib/loop-trace.ts";
-import { type Every, ownTimer } from "../../base/lib/periodic.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
+import { LoopTrace } from "../../base/lib/runtime/loop-trace.ts";
+import { type Every, ownTimer } from "../../base/lib/runtime/periodic.ts";
 import type { HttpWay } from "../../base/model/cluster.ts";
 import type { NodeListener, Serving, TopicTraffic } from "../serving/mod.ts";
 import { accountOf, grantOf } from "./access.ts";

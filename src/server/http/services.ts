@@ -1,7 +1,7 @@
 // The dependencies of all HTTP routes, passed once at start.
 
-import type { Logger } from "../../base/lib/logger.ts";
 import type { Result } from "../../base/lib/result.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { BrokerApi, NodeProbe } from "../../engine/broker/mod.ts";
 import type { Monitor } from "../monitor/mod.ts";

@@ -1,8 +1,8 @@
 // HTTP counters: requests by route and status, and their latency.
 
-import { collector } from "../../base/lib/collector.ts";
-import { doublingBounds, Histogram } from "../../base/lib/histogram.ts";
-import type { LoopTrace } from "../../base/lib/loop-trace.ts";
+import { doublingBounds, Histogram } from "../../base/lib/collections/histogram.ts";
+import { collector } from "../../base/lib/runtime/collector.ts";
+import type { LoopTrace } from "../../base/lib/runtime/loop-trace.ts";
 
 const STATUS_MAX = 600;
 

@@ -2,7 +2,7 @@
 // longer than all the work on the bytes.
 
 import { limits } from "../../base/config/mod.ts";
-import { free } from "../../base/lib/bytes.ts";
+import { free } from "../../base/lib/codecs/bytes.ts";
 import { POOLED_BYTES_MIN } from "./tuning.ts";
 
 /** Idle buffers. One that is never given back is simply garbage. */

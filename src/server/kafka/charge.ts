@@ -2,7 +2,7 @@
 // limit, for the requests of `bench/growth.ts`.
 
 import { limits } from "../../base/config/mod.ts";
-import { viewOf } from "../../base/lib/bytes.ts";
+import { viewOf } from "../../base/lib/codecs/bytes.ts";
 import type { WireReader } from "./wire/reader.ts";
 
 /** Bytes for each item of a request's lists, by the kind of request. */

@@ -19,7 +19,7 @@
 
 import type { Socket } from "bun";
 import { limits } from "../../base/config/mod.ts";
-import { plainAddress } from "../../base/lib/loopback.ts";
+import { plainAddress } from "../../base/lib/text/loopback.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import {
   type Account,

@@ -1,6 +1,6 @@
 // Cuts the bytes of a connection into frames: a length of 32 bits, then a request.
 
-import { free } from "../../base/lib/bytes.ts";
+import { free } from "../../base/lib/codecs/bytes.ts";
 import { buffers } from "./buffers.ts";
 import { int32At, type WireReader } from "./wire/reader.ts";
 

@@ -1,6 +1,6 @@
 // ListOffsets: the first and the next offset of partitions, and the search by the time that Kafka's clients see.
 
-import { viewOf } from "../../base/lib/bytes.ts";
+import { viewOf } from "../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { AT } from "../../base/model/batches/layout.ts";
 import { opened } from "../../base/model/batches/open.ts";

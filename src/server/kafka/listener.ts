@@ -11,7 +11,7 @@ import {
 } from "../../base/config/mod.ts";
 import { assert, InvariantError } from "../../base/lib/assert.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import {
   type KafkaAddress,
   type KafkaAddresses,

@@ -2,7 +2,7 @@
 // others, and each batch is judged by itself.
 
 import { limits } from "../../base/config/mod.ts";
-import { free } from "../../base/lib/bytes.ts";
+import { free } from "../../base/lib/codecs/bytes.ts";
 import { AT } from "../../base/model/batches/layout.ts";
 import { batchBytesAt } from "../../base/model/batches/whole.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";

@@ -2,7 +2,7 @@
 // A client renews a token of OpenID Connect by logging in again on the same connection (KIP-368).
 
 import { KNOWN_TOKEN } from "../../base/config/mod.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Authority, Grant, ServingDependencies } from "../serving/mod.ts";
 import { api, type ConnectionCall } from "./api.ts";

@@ -1,7 +1,7 @@
 // Works through the long lists of a request in steps, between which the node serves others. The node's state can change between
 // two steps, as during any wait.
 
-import { relieveMemory } from "../../base/lib/collector.ts";
+import { relieveMemory } from "../../base/lib/runtime/collector.ts";
 import { STEP_MS } from "./tuning.ts";
 
 /** Reading the clock takes about as long as a light item does. */

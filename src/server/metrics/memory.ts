@@ -2,7 +2,7 @@
 
 import type { Metric } from "prom-client";
 import type { MemoryPlan } from "../../base/config/mod.ts";
-import { collector } from "../../base/lib/collector.ts";
+import { collector } from "../../base/lib/runtime/collector.ts";
 import type { NodeProbe } from "../../engine/broker/mod.ts";
 import type { HttpServer } from "../http/mod.ts";
 import type { KafkaStats } from "../kafka/mod.ts";

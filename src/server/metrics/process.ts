@@ -3,7 +3,7 @@
 
 import { createHistogram } from "node:perf_hooks";
 import type { Metric } from "prom-client";
-import type { Every } from "../../base/lib/periodic.ts";
+import type { Every } from "../../base/lib/runtime/periodic.ts";
 import { counter, gauge, gauges } from "./series.ts";
 
 /** Milliseconds between two samples of the event loop's delay. */

@@ -2,7 +2,7 @@
 
 import { Registry } from "prom-client";
 import type { MemoryPlan } from "../../base/config/mod.ts";
-import { type Every, ownTimer } from "../../base/lib/periodic.ts";
+import { type Every, ownTimer } from "../../base/lib/runtime/periodic.ts";
 import type { Shares } from "../../base/model/shares.ts";
 import type { NodeProbe } from "../../engine/broker/mod.ts";
 import type { HttpServer } from "../http/mod.ts";

@@ -1,7 +1,7 @@
 // Prometheus metrics that read their values at scrape time, from the module that counts them. Nothing is counted twice.
 
 import type { Metric } from "prom-client";
-import type { Histogram } from "../../base/lib/histogram.ts";
+import type { Histogram } from "../../base/lib/collections/histogram.ts";
 
 /** The labels of a Prometheus sample. */
 export type Labels = Readonly<Record<string, string | number>>;

@@ -1,6 +1,6 @@
 // The figures of the last hour, in a ring of 40 KB.
 
-import type { Histogram } from "../../base/lib/histogram.ts";
+import type { Histogram } from "../../base/lib/collections/histogram.ts";
 import type { ClusterView } from "../../base/model/vitals.ts";
 
 /** Milliseconds between two points of the history. */

@@ -13,7 +13,7 @@
 // A report counts for 5 s, so the figures and problems of a silent node disappear by themselves.
 // Nothing here is written to the log.
 
-import { atOnce, type Later } from "../../base/lib/later.ts";
+import { atOnce, type Later } from "../../base/lib/runtime/later.ts";
 import type {
   ClusterView,
   MemberView,

@@ -2,8 +2,8 @@
 // A round visits the topics that have changed, and those of which the round before found something that time alone can change:
 // a problem, or records that wait for a consumer. All other topics rest: their lag stays, and their rates fade.
 
-import { decodeText } from "../../base/lib/bytes.ts";
-import type { Later } from "../../base/lib/later.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
+import type { Later } from "../../base/lib/runtime/later.ts";
 import type { Problem } from "../../base/model/vitals.ts";
 import type {
   GroupFinding,

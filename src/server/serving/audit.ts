@@ -1,8 +1,8 @@
 // Logs what administrators change, failed logins and missing rights, each at a bounded rate.
 
 import type { RateLimit } from "../../base/config/mod.ts";
-import type { Logger } from "../../base/lib/logger.ts";
-import { plainAddress } from "../../base/lib/loopback.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
+import { plainAddress } from "../../base/lib/text/loopback.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { shownScope } from "../../base/model/scopes.ts";
 import type { Alarms } from "./alarms.ts";

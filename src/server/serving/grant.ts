@@ -1,7 +1,7 @@
 // Decides what a client may do. Every check of both protocols, on every thread, ends in `Grant.may` or `Grant.mayChange`.
 
-import { encodeText } from "../../base/lib/bytes.ts";
-import { hash32 } from "../../base/lib/checksum.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
+import { hash32 } from "../../base/lib/codecs/checksum.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import {
   MET_BY,

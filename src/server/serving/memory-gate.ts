@@ -15,9 +15,9 @@
 // of its class, and a read must not wait for a majority.
 
 import { type Config, limits } from "../../base/config/mod.ts";
-import { collector } from "../../base/lib/collector.ts";
-import { privateBytesReader, reserveBytesOf } from "../../base/lib/process-memory.ts";
 import { fail, type Result } from "../../base/lib/result.ts";
+import { collector } from "../../base/lib/runtime/collector.ts";
+import { privateBytesReader, reserveBytesOf } from "../../base/lib/runtime/process-memory.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Shares } from "../../base/model/shares.ts";

@@ -2,9 +2,9 @@
 // It runs on the main thread, which only parses: signatures are checked in the runtime's thread pool.
 
 import { keysIn, type OidcConfig } from "../../base/config/mod.ts";
-import type { Logger } from "../../base/lib/logger.ts";
-import { isLoopbackAuthority } from "../../base/lib/loopback.ts";
 import { fail } from "../../base/lib/result.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
+import { isLoopbackAuthority } from "../../base/lib/text/loopback.ts";
 import { refuse } from "../../base/model/errors.ts";
 import type { SigningKey } from "./jwt.ts";
 import { EXPIRED, OidcTokens, type Verified } from "./oidc-tokens.ts";

@@ -1,7 +1,7 @@
 // Reads records for the processes that run queries.
 
 import { limits } from "../../base/config/mod.ts";
-import type { ByteWriter } from "../../base/lib/bytes.ts";
+import type { ByteWriter } from "../../base/lib/codecs/bytes.ts";
 import type { putSlice, WantedRecords } from "../../query/runner/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import { type PinnedSet, PinnedTopic, type SetRead } from "./pinned-topic.ts";

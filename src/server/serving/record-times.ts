@@ -1,7 +1,7 @@
 // Finds the time from which a request reads, and the timestamp of the record at an offset.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
-import { type PastTime, resolveTime } from "../../base/lib/time-text.ts";
+import { type PastTime, resolveTime } from "../../base/lib/text/time-text.ts";
 import { isBatch, keepsEveryBatch } from "../../base/model/batches/whole.ts";
 import { ColdFailure, isColdWait } from "../../base/model/cold-reads.ts";
 import type { Refusal } from "../../base/model/errors.ts";

@@ -2,7 +2,7 @@
 // A refusal that a retry can end is normal while the topic gets records: after a redirect, an election or a rate limit.
 // Any other one is a loss for its sender, however well the other senders of the topic fare.
 
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
 import { isName } from "../../engine/topics/mod.ts";
 

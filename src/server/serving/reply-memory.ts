@@ -2,7 +2,7 @@
 // block writers. When the limit is reached, the scope that holds most loses the client that has read nothing for longest.
 
 import { limits } from "../../base/config/mod.ts";
-import { relieveMemory } from "../../base/lib/collector.ts";
+import { relieveMemory } from "../../base/lib/runtime/collector.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Shares } from "../../base/model/shares.ts";

@@ -1,7 +1,7 @@
 // Creates what the listeners of a node share, and ends it when the node stops.
 
 import { type Config, type Holder, holdersOf, limits, poolSizeOf } from "../../base/config/mod.ts";
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 import { MemoryPool } from "../../base/model/memory-pool.ts";
 import { Shares } from "../../base/model/shares.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";

@@ -5,7 +5,7 @@ import { open, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import * as v from "valibot";
 import type { OidcConfig } from "../../base/config/mod.ts";
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "../../base/lib/runtime/logger.ts";
 
 const NAME = "oidc-keys.json";
 /** Not `.tmp`: the recovery of the log deletes those, and runs at the same time as the first load. */

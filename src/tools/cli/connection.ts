@@ -1,6 +1,6 @@
 // Connects a command to a cluster through the client library, and turns the library's errors into the command's messages.
 
-import { Ayder, AyderError, type Call } from "../../client/client/mod.ts";
+import { Ayder, AyderError, type Call } from "../../client/mod.ts";
 import { routeUrl, transportOf, unavailable } from "./node-client.ts";
 import type { Token } from "./token.ts";
 

@@ -2,9 +2,9 @@
 // Only the node's verdict on a record leaves it undecoded. A request that fails is repeated, or ends the command.
 
 import { isUtf8 } from "node:buffer";
-import { isFramed } from "../../base/lib/framing.ts";
+import { isFramed } from "../../base/lib/codecs/framing.ts";
 import { originTopicIn } from "../../base/model/origin-topic.ts";
-import { AyderError, type WireMessage } from "../../client/client/mod.ts";
+import { AyderError, type WireMessage } from "../../client/mod.ts";
 import type { Connection } from "./connection.ts";
 import type { Output } from "./terminal.ts";
 

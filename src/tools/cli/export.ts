@@ -3,7 +3,7 @@
 import { isUtf8 } from "node:buffer";
 import { resolve } from "node:path";
 import { isLocked, NodeFiles } from "../../adapters/io/mod.ts";
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { headerMembersOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
@@ -16,7 +16,7 @@ import {
   startProblems,
 } from "../../engine/log/mod.ts";
 import { parseSettings, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
-import { needed } from "./client/plan.ts";
+import { needed } from "./commands/plan.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { usageOf } from "./help.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";

@@ -1,6 +1,6 @@
 // Generates the help texts from the table of CLI commands.
 
-import { listOf } from "../../base/lib/words.ts";
+import { listOf } from "../../base/lib/text/words.ts";
 import { allOptionsOf } from "./lookup.ts";
 import type { Argument, CommandSpec, Option } from "./option.ts";
 import { COMMAND_GROUPS, COMMANDS, type CommandName } from "./table.ts";

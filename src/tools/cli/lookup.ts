@@ -1,7 +1,7 @@
 // Looks up commands and options in the table of commands, and the settings of a node.
 
 import { describeFlags } from "../../base/config/mod.ts";
-import { nearOf } from "../../base/lib/nearest.ts";
+import { nearOf } from "../../base/lib/text/nearest.ts";
 import type { CommandSpec, Option } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 

@@ -4,7 +4,7 @@ import { attempt } from "../../adapters/io/mod.ts";
 import { certificatesIn, readPem } from "../../base/config/mod.ts";
 import { InvariantError } from "../../base/lib/assert.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
-import { isLoopbackAuthority } from "../../base/lib/loopback.ts";
+import { isLoopbackAuthority } from "../../base/lib/text/loopback.ts";
 import { newest, type Token } from "./token.ts";
 
 /** Maximum number of redirects to follow: followers redirect to the leader, which may change during the request. */

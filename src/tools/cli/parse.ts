@@ -1,10 +1,10 @@
 // Parses the command line according to the table of commands.
 
 import { parseArgs } from "node:util";
-import { nearestOf } from "../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
-import { bareValue } from "../../base/lib/user-text.ts";
-import { flagIn, listOf, wordIn } from "../../base/lib/words.ts";
+import { nearestOf } from "../../base/lib/text/nearest.ts";
+import { bareValue } from "../../base/lib/text/user-text.ts";
+import { flagIn, listOf, wordIn } from "../../base/lib/text/words.ts";
 import { usageOf } from "./help.ts";
 import { commandOf, flagsOf, unknownCommand } from "./lookup.ts";
 import type { CommandSpec, Option, Source, Values } from "./option.ts";

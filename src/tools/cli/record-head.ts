@@ -1,6 +1,6 @@
 // Puts all of a record but its value into the head of a produce request, for a value that fills a whole body.
 
-import { decodeText } from "../../base/lib/bytes.ts";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import type { CopiedRecord } from "../../base/model/header-list.ts";
 
 /** Maximum characters of a key and headers in the head of a request, which may have 16 KiB. */

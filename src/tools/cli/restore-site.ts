@@ -17,7 +17,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { attempt, LOCK_NAME, lockDirectory, NodeFiles } from "../../adapters/io/mod.ts";
 import { GENERATED_TOKEN_FILE } from "../../base/config/mod.ts";
-import { crc32 } from "../../base/lib/checksum.ts";
+import { crc32 } from "../../base/lib/codecs/checksum.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
 import type { Bucket } from "../../engine/bucket/mod.ts";
 import { copyOf, META_FILE, RESTORE_FOLDER } from "../../engine/log/mod.ts";

@@ -15,7 +15,7 @@ import {
 } from "../../engine/log/mod.ts";
 import { isLabel, LABEL_RULE, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
-import type { Fields } from "./client/plan.ts";
+import type { Fields } from "./commands/plan.ts";
 import { type Ask, Connection } from "./connection.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";

@@ -11,7 +11,7 @@ import {
   NODE_ID_RANGE,
 } from "../../base/config/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
-import { PAST_TIME_RULE, pastTimeIn, resolveTime } from "../../base/lib/time-text.ts";
+import { PAST_TIME_RULE, pastTimeIn, resolveTime } from "../../base/lib/text/time-text.ts";
 import type { NamedPacks, Target } from "../../engine/bucket/mod.ts";
 import {
   type ChainEnd,

@@ -6,7 +6,7 @@ import { FatalError } from "../../base/lib/fatal.ts";
 import { type CopiedRecord, headerBytes, plainOf } from "../../base/model/header-list.ts";
 import { putRecord, recordSize } from "../../base/model/record.ts";
 import { RUN_RECORDS_MAX, TRANSACTION_PARTS_MAX } from "../../base/model/transaction.ts";
-import { type Fields, queryOf } from "./client/plan.ts";
+import { type Fields, queryOf } from "./commands/plan.ts";
 import type { Ask } from "./connection.ts";
 import { NodeUnavailable } from "./node-client.ts";
 import { headersFor } from "./record-head.ts";

@@ -9,8 +9,8 @@ import {
   SKIP_DELETED_OPTION,
   TOKEN_FILE_OPTION,
   TOKEN_OPTION,
-} from "./client/options.ts";
-import { CLIENT_COMMANDS } from "./client/table.ts";
+} from "./commands/options.ts";
+import { CLIENT_COMMANDS } from "./commands/table.ts";
 import type { CommandSpec, Option } from "./option.ts";
 
 const BACKUP_ARGUMENT = {

@@ -2,7 +2,7 @@
 
 import { attempt } from "../../adapters/io/mod.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
-import { readTextFile } from "../../base/lib/user-text.ts";
+import { readTextFile } from "../../base/lib/text/user-text.ts";
 
 /** A function gives the newest token. */
 export type Token = string | (() => string);

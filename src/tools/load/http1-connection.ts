@@ -2,7 +2,7 @@
 // read.
 
 import type { Socket } from "bun";
-import { Http1Reply } from "../../base/lib/http1-reply.ts";
+import { Http1Reply } from "../../base/lib/codecs/http1-reply.ts";
 import { connect, Outbox, type Run, type SocketUser } from "./connection.ts";
 import type { Sender } from "./pacer.ts";
 import { ReplyBody } from "./reply-body.ts";

@@ -3,7 +3,7 @@
 // from when a request was due, so that a stall of the server counts in full.
 // `bench/` and `ayder bench` call it; `proof` uses its connections, but not its measurements.
 
-export { Http1Reply } from "../../base/lib/http1-reply.ts";
+export { Http1Reply } from "../../base/lib/codecs/http1-reply.ts";
 export { connect, Outbox, type SocketUser } from "./connection.ts";
 export { encodeHttp1 } from "./http1-connection.ts";
 export { LatencyHistogram, type LatencySummary } from "./latency-histogram.ts";

@@ -3,7 +3,7 @@
 import type { ConfigProblem } from "../../base/config/mod.ts";
 import { InvariantError } from "../../base/lib/assert.ts";
 import { FatalError, type FatalReason } from "../../base/lib/fatal.ts";
-import { listOf } from "../../base/lib/words.ts";
+import { listOf } from "../../base/lib/text/words.ts";
 import { FileError } from "../../engine/log/mod.ts";
 
 /** Classifies an error as a `FatalReason`, which determines the program's exit status. */

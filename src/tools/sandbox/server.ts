@@ -1,7 +1,7 @@
 // The HTTP server of the sandbox: it serves the page, manages visits and dispatches requests. It checks all limits first.
 
-import { isLoopback, isLoopbackAuthority } from "../../base/lib/loopback.ts";
 import { readAssets } from "../../base/lib/read-assets.ts" with { type: "macro" };
+import { isLoopback, isLoopbackAuthority } from "../../base/lib/text/loopback.ts";
 import { REQUEST_BYTES_MAX } from "./bounds.ts";
 import { CALLS, type Fields } from "./calls.ts";
 import { Proofs } from "./proofs.ts";

@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import {
   type Action,

@@ -1,7 +1,7 @@
 // The client library and the commands show bytes that are not UTF-8 exactly, or name the field that has them.
 
 import { afterAll, expect, test } from "bun:test";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { runCommand } from "../../support/process/node.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 

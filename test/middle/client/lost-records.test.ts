@@ -1,7 +1,7 @@
 // The client library and the commands stop when retention has deleted records that they would have got, or skip them if told so.
 
 import { afterAll, expect, test } from "bun:test";
-import { Ayder, type Message } from "../../../src/client/client/mod.ts";
+import { Ayder, type Message } from "../../../src/client/mod.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { runCommand, startNode, waitUntil } from "../../support/process/node.ts";

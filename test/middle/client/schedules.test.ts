@@ -1,7 +1,7 @@
 // Schedules and timers through the client library and the command line, on a running node.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Ayder, type Job } from "../../../src/client/client/mod.ts";
+import { Ayder, type Job } from "../../../src/client/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { runCommand, startNode } from "../../support/process/node.ts";
 

@@ -1,9 +1,9 @@
 // `ayder task`, and the searches and actions that it shares with the console, through a follower.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
-import * as board from "../../../src/client/client/board/mod.ts";
+import * as board from "../../../src/client/board/mod.ts";
 import { fillTasks, patientClient } from "../../support/console-data.ts";
+import { Prng } from "../../support/prng.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 import { program, runCommand } from "../../support/process/node.ts";
 import { SEED } from "../../support/seeded.ts";

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { $ } from "bun";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { PYTHON } from "../../support/clients/drivers.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";

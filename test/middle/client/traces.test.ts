@@ -16,9 +16,9 @@ import {
   SimpleSpanProcessor,
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
-import { Ayder, type Message } from "../../../src/client/client/mod.ts";
-import { delegating } from "../../../src/client/client/tasks/elsewhere.ts";
-import { Tracing } from "../../../src/client/client/tracing.ts";
+import { Ayder, type Message } from "../../../src/client/mod.ts";
+import { delegating } from "../../../src/client/tasks/elsewhere.ts";
+import { Tracing } from "../../../src/client/tracing.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { type RunningNode, startNode, waitUntil } from "../../support/process/node.ts";
 

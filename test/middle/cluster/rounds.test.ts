@@ -5,9 +5,9 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
+import { Prng } from "../../support/prng.ts";
 import {
   type Cluster,
   type ClusterNode,

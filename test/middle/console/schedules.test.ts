@@ -1,7 +1,7 @@
 // The console lists the schedules of a topic page by page, runs one and deletes one.
 
 import { expect, test } from "bun:test";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { artefact, launchBrowser, visit } from "../../support/process/browser.ts";

@@ -3,9 +3,9 @@
 import { afterAll, beforeAll, describe } from "bun:test";
 import { WorkerBucket } from "../../../src/adapters/s3/mod.ts";
 import { bucketAccessOf } from "../../../src/base/config/mod.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { bucketSuite } from "../../suites/bucket.ts";
 import { hasTools } from "../../support/available.ts";
+import { Prng } from "../../support/prng.ts";
 import { type Minio, startMinio } from "../../support/process/minio.ts";
 import { SimBucket } from "../../support/sim/bucket.ts";
 

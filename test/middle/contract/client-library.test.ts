@@ -5,7 +5,7 @@ import { getEventListeners } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Ayder, type AyderOptions, type KeyEvent } from "../../../src/client/client/mod.ts";
+import { Ayder, type AyderOptions, type KeyEvent } from "../../../src/client/mod.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
 
 const dataDir = mkdtempSync(join(tmpdir(), "ayder-client-"));

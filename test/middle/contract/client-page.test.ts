@@ -2,7 +2,7 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { launchBrowser } from "../../support/process/browser.ts";
 import { startCluster } from "../../support/process/cluster.ts";
@@ -12,7 +12,7 @@ setDefaultTimeout(300_000);
 test.if(hasTools("chromium"))(
   "a page writes through a follower, and follows records and keys",
   async () => {
-    const entrypoints = [join(import.meta.dir, "../../../src/client/client/mod.ts")];
+    const entrypoints = [join(import.meta.dir, "../../../src/client/mod.ts")];
     const script = await (await Bun.build({ entrypoints, target: "browser" })).outputs[0]?.text();
     await using site = Bun.serve({
       hostname: "127.0.0.1",

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Ayder, type Job, type WorkOptions } from "../../../src/client/client/mod.ts";
+import { Ayder, type Job, type WorkOptions } from "../../../src/client/mod.ts";
 import { type RunningNode, startNode, waitUntil } from "../../support/process/node.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "ayder-worker-"));

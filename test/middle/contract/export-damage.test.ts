@@ -4,7 +4,7 @@ import { afterAll, expect, test } from "bun:test";
 import { cpSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { lockDirectory } from "../../../src/adapters/io/mod.ts";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { runCommand, startNode } from "../../support/process/node.ts";
 

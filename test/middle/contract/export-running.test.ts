@@ -4,7 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { lockDirectory, NodeFiles } from "../../../src/adapters/io/mod.ts";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { PlainFiles, pinnedLog, Salvage, startProblems } from "../../../src/engine/log/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import {

@@ -2,11 +2,11 @@
 
 import { afterAll } from "bun:test";
 import { ClusterTransport } from "../../../src/adapters/peers/mod.ts";
-import { silentLogger } from "../../../src/base/lib/logger.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import type { Transport } from "../../../src/engine/replica/ports.ts";
 import { type TransportWorld, transportSuite } from "../../suites/transport.ts";
 import { type CertificateAuthority, makeAuthority } from "../../support/certificates/authority.ts";
+import { Prng } from "../../support/prng.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { SimNetwork } from "../../support/sim/network.ts";
 

@@ -4,11 +4,11 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { EXIT_CODES } from "../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { hasTools } from "../../support/available.ts";
 import { hasPowerCuts, powerMount } from "../../support/disk/power-mount.ts";
 import { LogOracle } from "../../support/judge/log-oracle.ts";
 import { Load } from "../../support/load/node.ts";
+import { Prng } from "../../support/prng.ts";
 import { openSegments, storedWrites } from "../../support/process/data-directory.ts";
 import { SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
 import { call, createTopic, produce } from "../../support/process/node-client.ts";

@@ -4,10 +4,10 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { linkSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { canMount, type FileSystem, type Mount, mount } from "../../support/disk/mount.ts";
 import { LogOracle, recordValue } from "../../support/judge/log-oracle.ts";
 import { Load } from "../../support/load/node.ts";
+import { Prng } from "../../support/prng.ts";
 import {
   cpuSeconds,
   type RunningNode,

@@ -4,7 +4,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { hasTools } from "../../support/available.ts";
 import { syncless } from "../../support/defects/syncless.ts";
 import { hasPowerCuts, type PowerMount, powerMount } from "../../support/disk/power-mount.ts";
@@ -12,6 +11,7 @@ import { CUTS } from "../../support/disk/volatile-disk.ts";
 import { LogOracle } from "../../support/judge/log-oracle.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
 import { Load } from "../../support/load/node.ts";
+import { Prng } from "../../support/prng.ts";
 import { makeCluster } from "../../support/process/cluster.ts";
 import { program, SMALL_SEGMENTS, startNode } from "../../support/process/node.ts";
 import { createTopic } from "../../support/process/node-client.ts";

@@ -3,10 +3,10 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { LogOracle } from "../../support/judge/log-oracle.ts";
 import { Load } from "../../support/load/node.ts";
+import { Prng } from "../../support/prng.ts";
 import { freePorts } from "../../support/process/network.ts";
 import {
   program,

@@ -1,10 +1,10 @@
 // Counts the system calls of a write with io_uring, and checks that batches grow with the number of connections.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { REPLICA_TUNING } from "../../../src/engine/replica/tuning.ts";
 import { hasRing } from "../../support/disk/real-disk.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
+import { Prng } from "../../support/prng.ts";
 import { preparedSegments } from "../../support/process/data-directory.ts";
 import { startNode, waitUntil } from "../../support/process/node.ts";
 import { createTopic, metrics, produce } from "../../support/process/node-client.ts";

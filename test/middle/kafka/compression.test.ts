@@ -3,7 +3,6 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { Kafka, logLevel } from "kafkajs";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { CODEC } from "../../../src/base/model/record.ts";
 import { INCREMENTAL_ALTER_CONFIGS } from "../../../src/server/kafka/admin/settings.ts";
 import { CREATE_TOPICS } from "../../../src/server/kafka/admin/topics.ts";
@@ -22,6 +21,7 @@ import {
   seal,
 } from "../../support/kafka-batch.ts";
 import { CODECS } from "../../support/kafka-codecs.ts";
+import { Prng } from "../../support/prng.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
 import { metrics, readAll } from "../../support/process/node-client.ts";
 

@@ -2,7 +2,6 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { CODEC } from "../../../src/base/model/record.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import { FETCH } from "../../../src/server/kafka/fetch.ts";
@@ -10,6 +9,7 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
 import { batchesIn, decodeBatches, encodeBatch } from "../../support/kafka-batch.ts";
 import { portablePack } from "../../support/kafka-codecs.ts";
+import { Prng } from "../../support/prng.ts";
 import { entriesWithRecords } from "../../support/process/data-directory.ts";
 import { refusedStart, runCommand, SMALL_SEGMENTS, startNode } from "../../support/process/node.ts";
 import { call, createTopic, metrics, produce, readAll } from "../../support/process/node-client.ts";

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { QueryProcesses } from "../../../src/query/runner/mod.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";

@@ -4,7 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { landlockVersion } from "../../../src/adapters/io/mod.ts";
-import { createLogger } from "../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { QueryProcesses, type SqlSite } from "../../../src/query/runner/mod.ts";
 import { QueryProcess } from "../../../src/query/runner/query-process.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";

@@ -3,7 +3,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { Webhook } from "standardwebhooks";
-import { Ayder, deliver } from "../../../src/client/client/mod.ts";
+import { Ayder, deliver } from "../../../src/client/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { program, runCommand, startNode, waitUntil } from "../../support/process/node.ts";
 

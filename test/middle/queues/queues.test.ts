@@ -2,7 +2,7 @@
 // exist exactly once. `JOBS=100000 KILLS=20 WORKERS=50` for a longer test.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../../support/prng.ts";
 import { type Cluster, startCluster } from "../../support/process/cluster.ts";
 import { headersOf } from "../../support/process/node-client.ts";
 

@@ -3,9 +3,9 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { hasTools } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
+import { Prng } from "../../support/prng.ts";
 import { freePorts } from "../../support/process/network.ts";
 import {
   type RunningNode,

@@ -2,8 +2,8 @@
 // leader.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
+import { Prng } from "../../support/prng.ts";
 import { type ClusterNode, startCluster } from "../../support/process/cluster.ts";
 import { producePath, send, write } from "../../support/process/cluster-client.ts";
 import { SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";

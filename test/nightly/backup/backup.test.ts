@@ -14,8 +14,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
+import { Prng } from "../../support/prng.ts";
 import {
   expectKept,
   hashOf,

@@ -2,12 +2,12 @@
 // Then the bucket hangs, loses a pack and damages one.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import { FETCH } from "../../../src/server/kafka/fetch.ts";
 import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
 import { decodeBatches, GZIPPED } from "../../support/kafka-batch.ts";
+import { Prng } from "../../support/prng.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../../support/process/cluster.ts";
 import { hasMinio, type Minio, startMinio } from "../../support/process/minio.ts";
 import { waitUntil } from "../../support/process/node.ts";

@@ -1,7 +1,7 @@
 // What every client library promises when the leader of three nodes changes. `bad-days.test.ts` has the faults of the network.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { Driver, JAVASCRIPT, type Library, PYTHON } from "../../support/clients/drivers.ts";
 import { FaultyProxy } from "../../support/clients/faulty-proxy.ts";
 import {

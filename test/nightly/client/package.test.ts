@@ -8,7 +8,7 @@ import { $ } from "bun";
 import { Webhook } from "standardwebhooks";
 import Stripe from "stripe";
 import { buildClient } from "../../../packaging/client.ts";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";

@@ -2,7 +2,7 @@
 // `BIG=1` has 5,000 jobs and five kills of each kind.
 
 import { expect, test } from "bun:test";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { isLongRun } from "../../support/available.ts";
 import { Driver, JAVASCRIPT, type Library, PYTHON } from "../../support/clients/drivers.ts";
 import { CLUSTER_MS_MAX, startCluster } from "../../support/process/cluster.ts";

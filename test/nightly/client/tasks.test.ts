@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { isAvailable } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { hasPostgres, startPostgres } from "../../support/postgres.ts";
@@ -15,7 +15,7 @@ const PRIORITIES = ["high", "normal", "low"] as const;
 
 /** Every run that counts adds its number to a sum, and notes that it has run. */
 const WORKER = `
-  import { Ayder } from ${JSON.stringify(join(import.meta.dir, "../../../src/client/client/mod.ts"))};
+  import { Ayder } from ${JSON.stringify(join(import.meta.dir, "../../../src/client/mod.ts"))};
   const tasks = new Ayder({ nodes: process.env.NODES.split(","), onWarning() {} }).tasks("sums");
   tasks.define("add", async ({ n, fails }, job, txn) => {
     await Bun.sleep(n % 20);

@@ -3,10 +3,10 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync } from "node:fs";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { CertificateSteps } from "../../support/certificates/documented-steps.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
+import { Prng } from "../../support/prng.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../../support/process/cluster.ts";
 import { headersOf } from "../../support/process/node-client.ts";
 

@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 
 const ROUNDS = Number(process.env["ROUNDS"] ?? 2);

@@ -3,7 +3,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { makeCluster } from "../../support/process/cluster.ts";
 import { runCommand } from "../../support/process/node.ts";

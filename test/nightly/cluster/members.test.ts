@@ -1,8 +1,8 @@
 // Adds, promotes and removes nodes one at a time while clients write, as the documentation describes.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
+import { Prng } from "../../support/prng.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../../support/process/cluster.ts";
 import {
   fill,

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { launchBrowser, visit } from "../../support/process/browser.ts";

@@ -1,8 +1,8 @@
 // Changes the shared secret and the bearer tokens of a cluster under load, node by node, as docs/operating/tls.md describes.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
+import { Prng } from "../../support/prng.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 
 setDefaultTimeout(300_000);

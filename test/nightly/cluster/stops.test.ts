@@ -3,8 +3,8 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { Socket } from "bun";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
+import { Prng } from "../../support/prng.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 import { fill, makeTopic, send, write } from "../../support/process/cluster-client.ts";
 import { SMALL_SEGMENTS } from "../../support/process/node.ts";

@@ -3,8 +3,8 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { ClusterTransport, type ClusterTransportOptions } from "../../../src/adapters/peers/mod.ts";
-import { createLogger } from "../../../src/base/lib/logger.ts";
-import { encodeRaft } from "../../../src/engine/replica/peer-codec.ts";
+import { createLogger } from "../../../src/base/lib/runtime/logger.ts";
+import { encodeRaft } from "../../../src/engine/replica/peers/peer-codec.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import {
   type Cluster,

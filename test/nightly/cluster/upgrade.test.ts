@@ -1,11 +1,11 @@
 // Upgrades from the previous release and back, node by node under load. `test/build-previous.sh` builds the required binaries.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
-import { Ayder, type Message } from "../../../src/client/client/mod.ts";
+import { Ayder, type Message } from "../../../src/client/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
+import { Prng } from "../../support/prng.ts";
 import { type Cluster, type ClusterNode, makeCluster } from "../../support/process/cluster.ts";
 import { spawnNode, startNode } from "../../support/process/node.ts";
 import { produce } from "../../support/process/node-client.ts";

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { hostname } from "node:os";
 import type { Browser, Page } from "playwright-core";
-import type { Ayder } from "../../../src/client/client/mod.ts";
+import type { Ayder } from "../../../src/client/mod.ts";
 import { JOIN_GROUP, SYNC_GROUP } from "../../../src/server/kafka/groups/membership.ts";
 import { hasTools } from "../../support/available.ts";
 import { fillShop, patientClient } from "../../support/console-data.ts";

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { Browser, Page } from "playwright-core";
-import type { Ayder } from "../../../src/client/client/mod.ts";
+import type { Ayder } from "../../../src/client/mod.ts";
 import { hasTools, isLongRun } from "../../support/available.ts";
 import { fillShop, patientClient, SKEWED_RECORDS } from "../../support/console-data.ts";
 import {

@@ -3,8 +3,8 @@
 // alone; `TASKS=100` tries all of them, and `SEED=n` repeats a choice.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { hasTools } from "../../support/available.ts";
+import { Prng } from "../../support/prng.ts";
 import {
   type Block,
   blocksOf,

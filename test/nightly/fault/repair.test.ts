@@ -3,9 +3,9 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { NodeFiles } from "../../../src/adapters/io/mod.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { hurt } from "../../support/log/hurts.ts";
+import { Prng } from "../../support/prng.ts";
 import { bucketPlace } from "../../support/process/bucket-place.ts";
 import { makeCluster } from "../../support/process/cluster.ts";
 import { liveManifest } from "../../support/process/data-directory.ts";

@@ -2,12 +2,12 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { hasTools } from "../../support/available.ts";
 import { canMount, mount } from "../../support/disk/mount.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { LogOracle, recordValue } from "../../support/judge/log-oracle.ts";
 import { Load } from "../../support/load/node.ts";
+import { Prng } from "../../support/prng.ts";
 import { type RunningNode, startNode, waitUntil } from "../../support/process/node.ts";
 import {
   createTopic,

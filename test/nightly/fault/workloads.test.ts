@@ -5,8 +5,8 @@
 // a minute. The printed times of `/health` are meaningful only on an idle machine.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { type Ask, WORKLOADS, type Workload } from "../../support/load/workloads.ts";
+import { Prng } from "../../support/prng.ts";
 import { type Cluster, startCluster } from "../../support/process/cluster.ts";
 import { watchHealth } from "../../support/process/health-watch.ts";
 import { metrics } from "../../support/process/node-client.ts";

@@ -5,12 +5,12 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import { METADATA } from "../../../src/server/kafka/metadata.ts";
 import { isAvailable } from "../../support/available.ts";
 import { expected, randomRecords } from "../../support/fuzz/kafka-parsers.ts";
 import { KafkaClient, only } from "../../support/kafka.ts";
+import { Prng } from "../../support/prng.ts";
 import type { Cluster, ClusterNode } from "../../support/process/cluster.ts";
 import { kafkaCluster } from "../../support/process/kafka-cluster.ts";
 

@@ -4,7 +4,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Kafka, logLevel, Partitioners } from "kafkajs";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { Driver, JAVASCRIPT, PYTHON } from "../../support/clients/drivers.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";

@@ -6,7 +6,6 @@
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import {
   avroFile,
@@ -15,6 +14,7 @@ import {
   nastyCase,
 } from "../../support/fuzz/nasty-schemas.ts";
 import { oneOf } from "../../support/fuzz/values.ts";
+import { Prng } from "../../support/prng.ts";
 import { watchHealth } from "../../support/process/health-watch.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
 import { mainThreadMs } from "../../support/process/resources.ts";

@@ -3,9 +3,9 @@
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import pg from "pg";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { hasPostgres, startPostgres } from "../../support/postgres.ts";
+import { Prng } from "../../support/prng.ts";
 import { startNode } from "../../support/process/node.ts";
 import { SEED } from "../../support/seeded.ts";
 import { Digits, parseDigits } from "../../support/streams/digits.ts";

@@ -1,7 +1,7 @@
 // Query processes that share little memory.
 
 import { expect, spyOn, test } from "bun:test";
-import { createLogger } from "../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { type QueryHost, QueryProcesses } from "../../../src/query/runner/mod.ts";
 import { QueryProcess } from "../../../src/query/runner/query-process.ts";
 import { program, waitUntil } from "../../support/process/node.ts";

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { npmPackages, pythonPackages } from "../../support/clients/outbox-installs.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { python } from "../../support/packages.ts";
@@ -53,7 +53,7 @@ describe.if(hasPostgres())("the outbox", () => {
     if (npm === "") return;
     symlinkSync(join(npm, "node_modules"), join(cwd, "node_modules"));
     cpSync(join(PROGRAMS, "outbox-packages.mts"), join(cwd, "main.mts"));
-    await Bun.write(join(cwd, "ayder.ts"), `export * from "${ROOT}/src/client/client/mod.ts";`);
+    await Bun.write(join(cwd, "ayder.ts"), `export * from "${ROOT}/src/client/mod.ts";`);
     await Bun.write(
       join(cwd, "schema.prisma"),
       'generator client {\nprovider = "prisma-client"\noutput = "prisma"\n}\ndatasource db {\nprovider = "postgresql"\n}\n',

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import pg from "pg";
-import { Ayder, type OpenTelemetryApi } from "../../../src/client/client/mod.ts";
+import { Ayder, type OpenTelemetryApi } from "../../../src/client/mod.ts";
 import { hasPython } from "../../support/clients/outbox-installs.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { python } from "../../support/packages.ts";
@@ -279,7 +279,7 @@ with psycopg.connect("${url}") as db:
         process.execPath,
         "-e",
         `${block("js")}`
-          .replace("ayder/client", "./src/client/client/mod.ts")
+          .replace("ayder/client", "./src/client/mod.ts")
           .replace("http://localhost:1109", node.url)
           .replace("process.env.DATABASE_URL", JSON.stringify(url)),
       ],

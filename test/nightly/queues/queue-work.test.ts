@@ -3,7 +3,7 @@
 import { expect, setDefaultTimeout, setSystemTime, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 import { freePorts } from "../../support/process/network.ts";

@@ -1,11 +1,11 @@
 // Runs the simulator of clusters: a few seeds as they are drawn, and for each feature enough seeds to reach its rare cases.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { planOf } from "../../sim/cluster/circumstances.ts";
 import { CLUSTER_FEATURES, type ClusterFeature, usedIn } from "../../sim/cluster/features.ts";
 import { ClusterWorld } from "../../sim/cluster/world.ts";
 import { Meetings, namesOf, only, overridesOf } from "../../sim/features.ts";
+import { Prng } from "../../support/prng.ts";
 
 const meetings = new Meetings(CLUSTER_FEATURES);
 /** Those of the first seeds that draw a pair of features for the first time. */

@@ -2,7 +2,7 @@
 // narrow token, and beside a busy topic that shares the files.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";

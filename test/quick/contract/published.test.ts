@@ -2,8 +2,8 @@
 // order.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
+import { Prng } from "../../support/prng.ts";
 import { startNode, waitUntil } from "../../support/process/node.ts";
 import { shuffled } from "../../support/shuffled.ts";
 

@@ -3,10 +3,10 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync } from "node:fs";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { LogOracle } from "../../support/judge/log-oracle.ts";
 import { Load } from "../../support/load/node.ts";
+import { Prng } from "../../support/prng.ts";
 import { SMALL_SEGMENTS, spawnNode, startNode } from "../../support/process/node.ts";
 import { createTopic } from "../../support/process/node-client.ts";
 

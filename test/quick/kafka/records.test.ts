@@ -1,7 +1,6 @@
 // Produce, Fetch, ListOffsets and Metadata on the binary, beside HTTP.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import { FETCH } from "../../../src/server/kafka/fetch.ts";
 import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
@@ -21,6 +20,7 @@ import {
 } from "../../support/kafka.ts";
 import { decodeBatches, encodeBatch, seal } from "../../support/kafka-batch.ts";
 import { CODECS } from "../../support/kafka-codecs.ts";
+import { Prng } from "../../support/prng.ts";
 import {
   type RunningNode,
   SMALL_SEGMENTS,

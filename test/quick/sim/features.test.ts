@@ -1,7 +1,6 @@
 // The draws of the simulators' features and thresholds.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
 import { BROKER_TUNING } from "../../../src/engine/broker/tuning.ts";
 import { KV_TUNING } from "../../../src/engine/kv/tuning.ts";
@@ -13,6 +12,7 @@ import { CLUSTER_FEATURES as cluster } from "../../sim/cluster/features.ts";
 import { drawFeatures, Meetings, overridesOf, pickByWeight } from "../../sim/features.ts";
 import { LISTENER_FEATURES as listeners } from "../../sim/listeners/features.ts";
 import { CHOICES } from "../../sim/tuning.ts";
+import { Prng } from "../../support/prng.ts";
 
 /** The chance with which a seed has each feature of the product. */
 const DRAWS: Record<string, number> = {

@@ -1,10 +1,10 @@
 // Faults that make a cluster on slow disks unavailable, without losing a record.
 
 import { Consensus } from "../../../src/engine/replica/consensus.ts";
-import { HandOver } from "../../../src/engine/replica/hand-over.ts";
-import { Health } from "../../../src/engine/replica/health.ts";
+import { WaitingReaders } from "../../../src/engine/replica/entries/waiters.ts";
+import { HandOver } from "../../../src/engine/replica/leader/hand-over.ts";
+import { Health } from "../../../src/engine/replica/leader/health.ts";
 import { Replica } from "../../../src/engine/replica/replica.ts";
-import { WaitingReaders } from "../../../src/engine/replica/waiters.ts";
 import { DiskPace } from "../../support/sim/paced-disk.ts";
 import { replace } from "../listeners/replace.ts";
 

@@ -1,7 +1,7 @@
 // A cluster with the timeouts of production on slow machines, and the judge of its availability. A client writes all the
 // time and a reader waits at each node, while one fault follows the other. A majority always stays connected.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../../support/prng.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { drawFeatures, namesOf } from "../features.ts";
 import { claim } from "../shadow.ts";

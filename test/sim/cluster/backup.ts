@@ -2,8 +2,7 @@
 // deleted in the end, and restores have the state of their index.
 
 import { drainMicrotasks } from "bun:jsc";
-import { crc32 } from "../../../src/base/lib/checksum.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { crc32 } from "../../../src/base/lib/codecs/checksum.ts";
 import { isAlone } from "../../../src/base/model/cluster.ts";
 import { hashState } from "../../../src/engine/broker/mod.ts";
 import { type NamedPacks, packsOf } from "../../../src/engine/bucket/backup/catalog.ts";
@@ -24,8 +23,9 @@ import {
   verifyBucket,
 } from "../../../src/engine/bucket/mod.ts";
 import { openIdentity } from "../../../src/engine/log/mod.ts";
-import { recoverState } from "../../../src/engine/replica/recovered-state.ts";
+import { recoverState } from "../../../src/engine/replica/entries/recovered-state.ts";
 import type { TopicsState } from "../../../src/engine/topics/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { SIM_ZSTD } from "../../support/sim/bucket.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 import { claim } from "../shadow.ts";

@@ -1,11 +1,11 @@
 // Batches that the log may keep whole: how simulated producers draw them, and how readers take them.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { opened } from "../../../src/base/model/batches/open.ts";
 import { isBatch, packedCodecOf } from "../../../src/base/model/batches/whole.ts";
 import { CODEC, type RecordSlice } from "../../../src/base/model/record.ts";
 import type { RecordRead } from "../../../src/engine/broker/record-reads.ts";
 import type { KafkaRecord } from "../../support/kafka-batch.ts";
+import type { Prng } from "../../support/prng.ts";
 import { type BatchBody, storedBatch } from "../../support/sim/batches.ts";
 import { claim } from "../shadow.ts";
 import { recordOf } from "./codecs.ts";

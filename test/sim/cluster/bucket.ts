@@ -1,7 +1,6 @@
 // The bucket of a simulated cluster: its settings, its outages, and each node's way to it.
 
-import type { Logger } from "../../../src/base/lib/logger.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Logger } from "../../../src/base/lib/runtime/logger.ts";
 import {
   BUCKET_TUNING,
   BucketService,
@@ -10,6 +9,7 @@ import {
 } from "../../../src/engine/bucket/mod.ts";
 import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
 import type { NodeOptions } from "../../../src/engine/lifecycle/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { SIM_ZSTD, SimBucket } from "../../support/sim/bucket.ts";
 import { drawBucketTuning } from "../tuning.ts";
 import type { ClusterNode } from "./node.ts";

@@ -1,7 +1,7 @@
 // The budgets of a simulated cluster: the committed state stays within the limits, each node's real memory stays in proportion
 // to what the limits count, and deleting everything gives every budget back.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { KEY_OVERHEAD_BYTES } from "../../../src/engine/broker/kv/key-budget.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
 import type { KvState } from "../../../src/engine/kv/mod.ts";

@@ -1,7 +1,7 @@
 // The complete plan of a seed. Each drawn feature adds its thresholds, from its own generator, and turns no other feature off.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from "../../../src/base/model/features.ts";
+import type { Prng } from "../../support/prng.ts";
 import { drawFeatures, type Overrides } from "../features.ts";
 import { drawSorting } from "../sorting.ts";
 import { withCompaction } from "./compaction.ts";

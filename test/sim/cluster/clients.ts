@@ -3,11 +3,11 @@
 // reply is checked at once against a model of the committed log, and all replies form a history that is checked at the
 // end.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { fail, type Result, succeed } from "../../../src/base/lib/result.ts";
 import type { ErrorCode, Refusal } from "../../../src/base/model/errors.ts";
 import type { RecordSlice } from "../../../src/base/model/record.ts";
 import type { Operation } from "../../support/judge/history.ts";
+import type { Prng } from "../../support/prng.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import { pickByWeight } from "../features.ts";
 import type { Produced } from "../outcomes.ts";

@@ -1,6 +1,6 @@
 // All records that were ever committed to the compacted topic of a simulation, and its marks.
 
-import { decodeText } from "../../../src/base/lib/bytes.ts";
+import { decodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import type { ChunkData } from "../../../src/base/model/batches/whole.ts";
 import type { CommandCursor } from "../../../src/base/model/command-codec.ts";
 import { RecordCursor } from "../../../src/base/model/record.ts";

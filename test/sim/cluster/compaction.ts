@@ -1,10 +1,10 @@
 // Simulated clients of a compacted topic, with tombstones, and the checks of what the nodes keep of it.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { succeed } from "../../../src/base/lib/result.ts";
 import { emptyEncodedBatch, emptyRequest } from "../../../src/base/model/produce.ts";
 import { RecordCursor, traitsOf } from "../../../src/base/model/record.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { Client } from "./clients.ts";
 import { drawCodec, recordOf } from "./codecs.ts";

@@ -1,12 +1,12 @@
 // Compression of sealed files in a simulated cluster: nodes die inside and between its jobs, and after the faults a flipped
 // bit anywhere in a compressed file must be found and repaired.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { compressedName } from "../../../src/engine/log/format/compressed.ts";
 import { COMPRESSED_FORMAT } from "../../../src/engine/log/format/files.ts";
 import { nameOf } from "../../../src/engine/log/live-segment.ts";
 import { readMeta } from "../../../src/engine/log/recovery/identity.ts";
 import type { Replica } from "../../../src/engine/replica/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { drawCompression } from "../compression.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterNode } from "./node.ts";

@@ -1,8 +1,8 @@
 // Simulated members of a consumer group. They read pages, and commit them at once, too late or never. No record may be
 // committed by two members.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { fail, succeed } from "../../../src/base/lib/result.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { LedgerTopic } from "./ledger.ts";

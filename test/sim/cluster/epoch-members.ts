@@ -1,7 +1,6 @@
 // Simulated members of Kafka's consumer protocol, which join, leave and miss answers. No partition has two owners, no leader
 // fences a member, and a change of leader alone raises no epoch.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { type Beaten, EPOCH } from "../../../src/engine/broker/groups/consumer-member.ts";
 import {
   byTopic,
@@ -10,6 +9,7 @@ import {
   partitionSetOf,
 } from "../../../src/engine/broker/groups/partition-sets.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import { Course } from "./course.ts";
 import type { ClusterNode } from "./node.ts";

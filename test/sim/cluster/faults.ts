@@ -1,7 +1,6 @@
 // Decides when and how the power, processes, disks, clocks and the network of a simulated cluster fail. Faults have their own random number
 // generator. Faults that destroy synced data affect few enough nodes that the cluster loses nothing.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { Files } from "../../../src/engine/log/disk.ts";
 import { plainName } from "../../../src/engine/log/format/compressed.ts";
 import { fileName } from "../../../src/engine/log/format/files.ts";
@@ -15,6 +14,7 @@ import { FRAME_BYTES } from "../../../src/engine/log/format/segment.ts";
 import { readNewestState } from "../../../src/engine/log/format/small-files.ts";
 import { readPromises } from "../../../src/engine/log/recovery/identity.ts";
 import { replaceFile } from "../../../src/engine/log/run-job.ts";
+import type { Prng } from "../../support/prng.ts";
 import { damageDerived, scrubAll } from "../derived-damage.ts";
 import { type ClusterNode, DISK_BYTES, type DirectoryCopy } from "./node.ts";
 import type { ClusterFaultPlan } from "./plan.ts";

@@ -1,6 +1,6 @@
 // The features of a simulated cluster: the chance of each, what it needs, and how a run shows that it was used.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../../support/prng.ts";
 import { COMPRESSION } from "../compression.ts";
 import { type Chances, drawFeatures, type Overrides, type Weights } from "../features.ts";
 import { SORTING } from "../sorting.ts";

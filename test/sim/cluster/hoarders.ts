@@ -1,9 +1,9 @@
 // Simulated clients that fill the key-value store to its limits, in ways that cost the most memory: many small keys in one
 // order, of which few may survive, short-lived namespaces, and transactions that name one key again and again.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import type { TransactionKey } from "../../../src/base/model/transaction.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { Client } from "./clients.ts";
 import type { ClusterWorld } from "./world.ts";
 

@@ -1,6 +1,6 @@
 // A model of the webhook events in a committed log. It learns of an event from its record, and finds its period by itself.
 
-import { decodeText, encodeText, viewOf } from "../../../src/base/lib/bytes.ts";
+import { decodeText, encodeText, viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { COMMAND, CommandCursor } from "../../../src/base/model/command-codec.ts";
 import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
 import { RecordCursor } from "../../../src/base/model/record.ts";

@@ -1,9 +1,9 @@
 // Simulated senders of webhooks, whose events arrive several times: at once, late, and at any node. Each answer is checked
 // against `hook-ledger.ts`, which judges the records.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import type { Received } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { Client } from "./clients.ts";
 import { digestOf, HOOKED_TOPICS, HookLedger } from "./hook-ledger.ts";

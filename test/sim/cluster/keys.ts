@@ -1,12 +1,12 @@
 // Simulated clients that change and read the key-value store, also in transactions with records and offset commits. All replies
 // go into the history for the linearizability check.
 
-import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { decodeText, encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import type { Ack } from "../../../src/base/model/produce.ts";
 import type { Transaction, TransactionOutcome } from "../../../src/base/model/transaction.ts";
 import type { KeyWrite, Operation } from "../../support/judge/history.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { Produced } from "../outcomes.ts";
 import { claim } from "../shadow.ts";
 import type { Call, Client, Clients, Outcome } from "./clients.ts";

@@ -2,7 +2,7 @@
 // different entries at the same index, consensus is broken. The entries are applied both to plain maps and arrays, and to
 // a state built with the production code. Every node's state must equal the latter.
 
-import { decodeText, viewOf } from "../../../src/base/lib/bytes.ts";
+import { decodeText, viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { opened } from "../../../src/base/model/batches/open.ts";
 import type { ChunkData } from "../../../src/base/model/batches/whole.ts";
 import type { Membership } from "../../../src/base/model/cluster.ts";
@@ -19,7 +19,7 @@ import { RecordCursor } from "../../../src/base/model/record.ts";
 import { hashState } from "../../../src/engine/broker/mod.ts";
 import { KvState } from "../../../src/engine/kv/mod.ts";
 import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/engine/log/mod.ts";
-import { Applier } from "../../../src/engine/replica/apply.ts";
+import { Applier } from "../../../src/engine/replica/entries/apply.ts";
 import { modeNumber, TopicsState } from "../../../src/engine/topics/mod.ts";
 import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";

@@ -1,10 +1,10 @@
 // A simulated operator who changes the cluster's membership through the leader: one change at a time, and none while a node
 // lacks data.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { Result } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import { type ClusterNode, urlOf } from "./node.ts";
 import type { ClusterWorld } from "./world.ts";

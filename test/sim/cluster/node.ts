@@ -2,8 +2,7 @@
 // clock. The simulation decides when the node runs.
 
 import { assert } from "../../../src/base/lib/assert.ts";
-import type { Logger } from "../../../src/base/lib/logger.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Logger } from "../../../src/base/lib/runtime/logger.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { Shares } from "../../../src/base/model/shares.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
@@ -12,6 +11,7 @@ import type { Configuration } from "../../../src/engine/raft/mod.ts";
 import type { TermRuns } from "../../../src/engine/raft/state.ts";
 import type { Clock, Replica, Transport } from "../../../src/engine/replica/mod.ts";
 import type { PeerAddress } from "../../../src/engine/replica/ports.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
 import { claim } from "../shadow.ts";

@@ -1,6 +1,6 @@
 // The produce requests of simulated clients: the expected content of each request, and the results of its attempts.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import type { Ack, ProduceRequest } from "../../../src/base/model/produce.ts";
 import { DELAY_HEADER } from "../../../src/base/model/queue.ts";
 import { encodeHeaders, type RecordCursor } from "../../../src/base/model/record.ts";

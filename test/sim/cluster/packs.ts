@@ -1,11 +1,11 @@
 // The plan, the check and the planted bug that concern the writing of packs. That their records are readable is checked with all others.
 
-import { crc32 } from "../../../src/base/lib/checksum.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { crc32 } from "../../../src/base/lib/codecs/checksum.ts";
 import { packFolder, parsePackKey } from "../../../src/engine/bucket/layout.ts";
 import { parseHead } from "../../../src/engine/bucket/packs/format.ts";
 import { partitionKey } from "../../../src/engine/log/mod.ts";
 import type { Replica } from "../../../src/engine/replica/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { SimBucket } from "../../support/sim/bucket.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterPlan } from "./plan.ts";

@@ -1,10 +1,10 @@
 // Decisions that a seed makes before the simulation of a cluster starts: the number of nodes, the possible faults, all
 // delays and sizes. A simulation without network partitions finds other bugs than one with many (swarm testing).
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { NodeTuning } from "../../../src/engine/lifecycle/mod.ts";
 import type { LogLimits } from "../../../src/engine/log/mod.ts";
 import type { ClusterOptions } from "../../../src/engine/replica/options.ts";
+import type { Prng } from "../../support/prng.ts";
 import { BROKER_LIMITS } from "../../support/sim/limits.ts";
 import { LINK } from "../../support/sim/network.ts";
 import type { Weights } from "../features.ts";

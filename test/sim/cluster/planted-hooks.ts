@@ -1,6 +1,6 @@
 // Planted bugs in the memory of webhooks' events.
 
-import { Pending } from "../../../src/engine/replica/pending.ts";
+import { Pending } from "../../../src/engine/replica/entries/pending.ts";
 import { HookEvents } from "../../../src/engine/topics/hook-events.ts";
 import { replace, type Stall } from "./replace.ts";
 

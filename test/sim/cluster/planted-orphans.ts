@@ -1,6 +1,6 @@
 // Planted bugs by which a former leader misjudges the writes that it had in flight.
 
-import { Concerns } from "../../../src/engine/replica/waiters.ts";
+import { Concerns } from "../../../src/engine/replica/entries/waiters.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { lost } = Concerns.prototype;

@@ -3,7 +3,7 @@
 
 import { readFileSync } from "node:fs";
 import { assert } from "../../../src/base/lib/assert.ts";
-import { OrderedAddresses } from "../../../src/base/lib/ordered-addresses.ts";
+import { OrderedAddresses } from "../../../src/base/lib/collections/ordered-addresses.ts";
 import { succeed } from "../../../src/base/lib/result.ts";
 import type { TransactionKey } from "../../../src/base/model/transaction.ts";
 import { decodeIdState, encodeIdState } from "../../../src/base/model/transactional-id.ts";
@@ -197,7 +197,7 @@ function plantStalePoint(): (() => void)[] {
 
 /** The rule is in private code, so every list passes its calls to a twin that is compiled from changed source. */
 function plantSparseBlocks(): (() => void)[] {
-  const path = new URL("../../../src/base/lib/ordered-addresses.ts", import.meta.url);
+  const path = new URL("../../../src/base/lib/collections/ordered-addresses.ts", import.meta.url);
   const source = readFileSync(path, "utf8");
   const rule = " && this.#block === this.#blocks.length - 1;";
   assert(source.includes(rule), "The sorted list must have the rule that this bug removes");

@@ -1,7 +1,7 @@
 // Planted bugs in every node of a cluster, to prove that the simulation finds them. The production code has no switches
 // for them: this file replaces parts of a node or changes its incoming messages.
 
-import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { HELD, SETTLED } from "../../../src/base/model/queue-codec.ts";
 import { Sequences } from "../../../src/engine/broker/kafka/sequences.ts";
 import { QueueChanges } from "../../../src/engine/broker/queues/queue-changes.ts";
@@ -21,12 +21,12 @@ import {
   readEntryHeader,
 } from "../../../src/engine/log/mod.ts";
 import { type RaftMessage, step } from "../../../src/engine/raft/mod.ts";
-import { CleanScan } from "../../../src/engine/replica/clean-scan.ts";
-import { Intake } from "../../../src/engine/replica/intake.ts";
+import { Pending } from "../../../src/engine/replica/entries/pending.ts";
+import { CleanScan } from "../../../src/engine/replica/maintenance/clean-scan.ts";
+import { PeerPositions } from "../../../src/engine/replica/membership/positions.ts";
 import type { Delivery, PeerHello, Replica, Transport } from "../../../src/engine/replica/mod.ts";
-import { decodePeer, encodeRaft } from "../../../src/engine/replica/peer-codec.ts";
-import { Pending } from "../../../src/engine/replica/pending.ts";
-import { PeerPositions } from "../../../src/engine/replica/positions.ts";
+import { Intake } from "../../../src/engine/replica/peers/intake.ts";
+import { decodePeer, encodeRaft } from "../../../src/engine/replica/peers/peer-codec.ts";
 import { ProducerTable } from "../../../src/engine/topics/mod.ts";
 import type { SimDisk, SimDiskOptions } from "../../support/sim/disk.ts";
 import type { ClusterNode } from "./node.ts";

@@ -1,7 +1,7 @@
 // Small memory pools. A ballast stands for other owners: from time to time it leaves a node little room, or less than none.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { MemoryPool } from "../../../src/base/model/memory-pool.ts";
+import type { Prng } from "../../support/prng.ts";
 
 const KIB = 1024;
 /** The pages of empty tables alone exceed a small pool. */

@@ -2,10 +2,10 @@
 // again on the next. Every batch must be stored exactly once, in order, at the offset that was answered. As the listener
 // does, a node closes a connection when it refuses a batch. The nodes also advertise addresses, which are checked.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { UNNAMED_LISTENER } from "../../../src/base/model/cluster.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/base/model/produce.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { Produced } from "../outcomes.ts";
 import { claim } from "../shadow.ts";
 import { drawCodec } from "./codecs.ts";

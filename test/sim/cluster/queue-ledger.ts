@@ -2,7 +2,7 @@
 // settlement, dead letter and redrive. It knows the rules, and nothing of how the leader decides. Each queue gets each record
 // once, and again only for a dead letter of its own or of a deleted queue; a reader by offset sees a second one only after the first was deleted.
 
-import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import {
   COMMAND,
   type CommandCursor,

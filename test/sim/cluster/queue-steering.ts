@@ -1,10 +1,10 @@
 // A simulated operator of work queues, who gives them limits, pauses them, and discards, cancels and revives their jobs.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { Result } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import type { QueueSettings } from "../../../src/base/model/queue.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { ClusterNode } from "./node.ts";

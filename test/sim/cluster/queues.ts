@@ -1,12 +1,12 @@
 // Simulated workers of work queues. They lease messages, abandon some, settle others too late or twice, and redrive dead letters. Every reply must
 // agree with the committed log entries.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { succeed } from "../../../src/base/lib/result.ts";
 import type { Settlement } from "../../../src/base/model/queue.ts";
 import { safeSettingsOf } from "../../../src/engine/broker/mod.ts";
 import type { AppendOperation } from "../../support/judge/history.ts";
+import type { Prng } from "../../support/prng.ts";
 import { COLLIDING } from "../../support/sim/jobs.ts";
 import { BusyWorker } from "../fairness/busy-worker.ts";
 import { FairnessJudge } from "../fairness/judge.ts";

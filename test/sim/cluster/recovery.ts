@@ -1,10 +1,10 @@
 // What a healed cluster must get through while its clients go on writing: the rest of an upgrade, repairs, and the return of a member
 // that was away or has lost its disk. The member must become a ready voter in bounded time, after a bounded number of copies.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { compressedName } from "../../../src/engine/log/format/compressed.ts";
 import { SEGMENT_DATA_START } from "../../../src/engine/log/format/segment.ts";
 import { type LiveSegment, nameOf } from "../../../src/engine/log/live-segment.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { Client } from "./clients.ts";
 import { type ClusterNode, DISK_BYTES } from "./node.ts";

@@ -1,8 +1,8 @@
 // Simulated clients of an in-memory ("rocket") topic, for which the log contains only reserved blocks of offsets. No leader may
 // assign an offset twice.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { ClusterWorld } from "./world.ts";

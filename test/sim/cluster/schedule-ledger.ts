@@ -1,7 +1,7 @@
 // A model of the schedules in a committed log. It follows the requests that leaders have accepted, finds due times by its own
 // arithmetic, and judges every record of the schedules' topics.
 
-import { decodeText, encodeText, viewOf } from "../../../src/base/lib/bytes.ts";
+import { decodeText, encodeText, viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { COMMAND, CommandCursor } from "../../../src/base/model/command-codec.ts";
 import { isShortKey, lengthened, shortKeyOf } from "../../../src/base/model/fired-timers.ts";
 import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";

@@ -1,11 +1,11 @@
 // Simulated clients that set, cancel, pause and run schedules, and the checks that what is due gets fired: in the healed cluster, and
 // on a node that starts from a restore. `schedule-ledger.ts` judges each firing.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import type { ScheduleChange, Timing } from "../../../src/base/model/schedule.ts";
 import { EMPTY_TRANSACTION, type Transaction } from "../../../src/base/model/transaction.ts";
 import type { EntryHeader } from "../../../src/engine/log/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
 import { SimNode, TestClock } from "../../support/sim/node.ts";

@@ -1,8 +1,8 @@
 // Reads of several partitions in one pass, as a fetch, a consume and a statement make them. Each is judged like a read alone.
 
 import { DamagedRecords } from "../../../src/base/lib/fatal.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { RecordSet } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterNode } from "./node.ts";
 import { checkedRead } from "./readable.ts";

@@ -1,6 +1,6 @@
 // How each planted bug of a cluster must be found: by which violation, and in seeds with which features and faults.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../../support/prng.ts";
 import { only } from "../features.ts";
 import type { Findable } from "../search.ts";
 import { planOf } from "./circumstances.ts";

@@ -1,9 +1,9 @@
 // Sorting in a simulated cluster. It frees nothing, so it must take no entry that a member, the bucket or a watch may want.
 // Nodes die inside and between its jobs.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { parseCheckpointKey, parseLogKey } from "../../../src/engine/bucket/layout.ts";
 import type { Replica } from "../../../src/engine/replica/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import { watchSorts } from "../sorting.ts";
 import type { ClusterNode } from "./node.ts";

@@ -1,10 +1,10 @@
 // Simulated members of both protocols whose sessions outlast the simulation. Whatever a leader has told them holds with every
 // later leader, until one of them asks for a change: a change of leader alone rebalances no group.
 
-import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { decodeText, encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import type { Caller } from "../../../src/engine/broker/groups/classic-protocol.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import { Course } from "./course.ts";
 import { EpochMembers } from "./epoch-members.ts";

@@ -1,7 +1,7 @@
 // Kafka's transactions according to the committed entries of a simulation. Their outcomes come from the states of their ids
 // alone, so that the ranges and the stable ends of the product are compared with something that does not use them.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { RecordCursor } from "../../../src/base/model/record.ts";
 import { decodeIdState } from "../../../src/base/model/transactional-id.ts";
 import type { Transactor } from "../../../src/engine/broker/mod.ts";

@@ -3,8 +3,7 @@
 // middle of a transaction. Some requests arrive long after it has given up on them. The producers may be teams with one
 // name for their ids, whose tokens get wider.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/base/model/produce.ts";
@@ -16,6 +15,7 @@ import {
   type ProducerEpoch,
 } from "../../../src/base/model/transactional-id.ts";
 import type { Broker, TransactionError, Transactor } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { BatchBody } from "../../support/sim/batches.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";

@@ -1,11 +1,11 @@
 // Watches of keys that resume at any index on any node. They may learn that entries are gone, but never skip a change.
 
-import { decodeText, viewOf } from "../../../src/base/lib/bytes.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { decodeText, viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { COMMAND, CommandCursor } from "../../../src/base/model/command-codec.ts";
 import { KvReader } from "../../../src/base/model/kv-codec.ts";
 import type { KeyChangesFound } from "../../../src/engine/broker/mod.ts";
 import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/engine/log/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterWorld } from "./world.ts";

@@ -9,12 +9,12 @@ import {
   LogReplaced,
   MissingOffsets,
 } from "../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import type { Membership } from "../../../src/base/model/cluster.ts";
 import { ColdFailure } from "../../../src/base/model/cold-reads.ts";
 import { META_FILE } from "../../../src/engine/log/format/metadata.ts";
 import { FileError, joinCluster, openIdentity } from "../../../src/engine/log/mod.ts";
 import type { PeerAddress } from "../../../src/engine/replica/ports.ts";
+import { Prng } from "../../support/prng.ts";
 import { SimCrash } from "../../support/sim/disk.ts";
 import { SimNetwork } from "../../support/sim/network.ts";
 import { isDamage } from "../faults.ts";

@@ -1,12 +1,12 @@
 // The client of a cluster with small disks. Each of its topics compresses by another ratio. It remembers what was acknowledged.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { type Result, succeed } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import { emptyEncodedBatch } from "../../../src/base/model/produce.ts";
 import { CODEC, RecordCursor } from "../../../src/base/model/record.ts";
 import type { RecordBatch } from "../../../src/engine/broker/record-batch.ts";
 import type { KafkaRecord } from "../../support/kafka-batch.ts";
+import type { Prng } from "../../support/prng.ts";
 import { storedBatch } from "../../support/sim/batches.ts";
 import type { SimCluster } from "../../support/sim/cluster.ts";
 import { type SimMember, type Stored, TICK_MS } from "../../support/sim/member.ts";

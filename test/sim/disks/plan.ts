@@ -1,9 +1,9 @@
 // What a seed with small disks draws before it starts. Sizes and times have the proportions of production: a KiB stands for
 // a MiB, and 50 ms for a second. The headers of files keep their real size.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { reserveFor } from "../../../src/engine/log/maintenance/space.ts";
 import { LOG_TUNING } from "../../../src/engine/log/tuning.ts";
+import type { Prng } from "../../support/prng.ts";
 import { COMPRESSION } from "../compression.ts";
 import { type Chances, drawFeatures, type Overrides } from "../features.ts";
 import { drawSorting, SORTING } from "../sorting.ts";

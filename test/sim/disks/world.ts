@@ -1,7 +1,7 @@
 // One seed of one or three nodes whose small disks fill up. On the way a member is replaced, and the nodes are left to their
 // background work just above the reserve. In the end a deletion must free them. With tiering they must never fill up.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../../support/prng.ts";
 import { BucketCluster } from "../../support/sim/bucket-cluster.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";

@@ -1,10 +1,10 @@
 // A worker that is never free: it gives many jobs back, so that some are always due, and asks again at once.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { Result } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import type { LeasedMessage, Settlement } from "../../../src/base/model/queue.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 
 /** The behaviour of the busy workers of one seed. */
 export class BusyWorker {

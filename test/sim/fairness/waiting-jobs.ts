@@ -1,6 +1,6 @@
 // Finds the jobs of a work queue that could run according to the committed log, and counts what may go before each.
 
-import { hash32 } from "../../../src/base/lib/checksum.ts";
+import { hash32 } from "../../../src/base/lib/codecs/checksum.ts";
 import type { JobLocation } from "../../../src/base/model/job-key.ts";
 import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import type { LedgerRecord } from "../cluster/ledger.ts";

@@ -1,9 +1,9 @@
 // One work queue on one or three nodes, with workers that are never free and a producer that keeps a backlog. A seed has far more
 // leases than one of the cluster's simulator, so a starving job exceeds its bound. That simulator's ledger judges the rest.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
 import type { Unwanted } from "../../../src/engine/broker/queues/discard.ts";
+import { Prng } from "../../support/prng.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { QUEUE } from "../../support/sim/jobs.ts";
 import { Ledger, observeApplied } from "../cluster/ledger.ts";

@@ -1,7 +1,6 @@
 // One single-node cluster of a family that shares a simulated bucket.
 
-import { silentLogger } from "../../../src/base/lib/logger.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { type Done, type NamedPacks, packsOf } from "../../../src/engine/bucket/backup/catalog.ts";
 import { parseCheckpointKey, parseLogKey } from "../../../src/engine/bucket/layout.ts";
 import {
@@ -12,6 +11,7 @@ import {
 } from "../../../src/engine/bucket/mod.ts";
 import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
 import type { LogLimits } from "../../../src/engine/log/mod.ts";
+import type { Prng } from "../../support/prng.ts";
 import { SIM_ZSTD, type SimBucket } from "../../support/sim/bucket.ts";
 import type { SimDisk } from "../../support/sim/disk.ts";
 import { SimNode, type TestClock } from "../../support/sim/node.ts";

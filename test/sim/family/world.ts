@@ -2,9 +2,8 @@
 // chains. No cluster may delete what the owner of a folder needs, and only an operator's word changes an owner.
 
 import { drainMicrotasks } from "bun:jsc";
-import { decodeText } from "../../../src/base/lib/bytes.ts";
+import { decodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { foldersOf } from "../../../src/engine/bucket/backup/catalog.ts";
 import { recordHeir } from "../../../src/engine/bucket/backup/heirs.ts";
 import { judgeBy } from "../../../src/engine/bucket/backup/named-packs.ts";
@@ -24,6 +23,7 @@ import {
   takeOver,
 } from "../../../src/engine/bucket/mod.ts";
 import { FileError } from "../../../src/engine/log/mod.ts";
+import { Prng } from "../../support/prng.ts";
 import { SIM_ZSTD, SimBucket } from "../../support/sim/bucket.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";

@@ -1,10 +1,10 @@
 // A partition that ends in an aborted transaction, and a reader that moves its position only on records, as librdkafka does.
 
 import { deepStrictEqual, ok } from "node:assert";
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
 import { type KafkaClient, only } from "../../support/kafka.ts";
 import { transactor } from "../../support/kafka-transactor.ts";
+import type { Prng } from "../../support/prng.ts";
 
 /** No drawn request names this topic. */
 export const TAIL_TOPIC = "team.tail";

@@ -2,8 +2,8 @@
 // replacement: their callbacks run in a fixed order, and the cluster drains them after each of its events.
 
 import { drainMicrotasks } from "bun:jsc";
-import type { Prng } from "../../../src/base/lib/prng.ts";
-import { Term } from "../../../src/engine/replica/leadership.ts";
+import { Term } from "../../../src/engine/replica/leader/leadership.ts";
+import type { Prng } from "../../support/prng.ts";
 import { replace } from "./replace.ts";
 
 /** Number of waits and clock reads within one event after which code counts as being in an endless loop. */

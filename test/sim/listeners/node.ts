@@ -2,9 +2,9 @@
 
 import type { Socket } from "bun";
 import { type Config, type KafkaConfig, loadConfig } from "../../../src/base/config/mod.ts";
-import { type Logger, silentLogger } from "../../../src/base/lib/logger.ts";
-import { LoopTrace } from "../../../src/base/lib/loop-trace.ts";
 import { fail } from "../../../src/base/lib/result.ts";
+import { type Logger, silentLogger } from "../../../src/base/lib/runtime/logger.ts";
+import { LoopTrace } from "../../../src/base/lib/runtime/loop-trace.ts";
 import { refuse } from "../../../src/base/model/errors.ts";
 import { type Broker, WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
 import type { QueryProcesses } from "../../../src/query/runner/mod.ts";

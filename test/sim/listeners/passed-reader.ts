@@ -1,7 +1,7 @@
 // A group whose records an operator or retention deletes before the faults. After them it must get 410 exactly if it has lost one.
 
 import { deepStrictEqual, ok } from "node:assert";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { HttpRequest } from "./http-requests.ts";
 
 /** No drawn request names this topic, or its group of the same name. */

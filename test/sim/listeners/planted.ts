@@ -6,7 +6,7 @@ import { KafkaTransactions } from "../../../src/engine/broker/kafka/kafka-transa
 import { Queues } from "../../../src/engine/broker/queues/queues.ts";
 import { Redrive } from "../../../src/engine/broker/queues/redrive.ts";
 import { Transactions } from "../../../src/engine/broker/transactions.ts";
-import { Leadership, type Term } from "../../../src/engine/replica/leadership.ts";
+import { Leadership, type Term } from "../../../src/engine/replica/leader/leadership.ts";
 import { QueueTable } from "../../../src/engine/topics/queues.ts";
 import { BatchWriter } from "../../../src/server/kafka/batches/batch-writer.ts";
 import { Grant } from "../../../src/server/serving/mod.ts";

@@ -2,7 +2,7 @@
 // Judges that team B changes nothing beyond its own rights.
 
 import { deepStrictEqual } from "node:assert";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { Clients } from "./clients.ts";
 import type { Listeners } from "./node.ts";
 import { TOPICS } from "./values.ts";

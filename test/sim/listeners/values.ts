@@ -1,7 +1,7 @@
 // Draws the values of fields by their names, for both protocols. Names come from small pools, so that requests meet each other.
 // Each request also follows up on an earlier one: it takes that one's topic, group, leases, member id, epoch and so on.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../../support/prng.ts";
 
 /** The values that a request and its reply have named, by the kind of field. */
 export type Facts = Map<string, unknown[]>;

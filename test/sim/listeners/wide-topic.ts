@@ -1,10 +1,10 @@
 // A topic with dozens of partitions and small records, which Kafka's Fetch and HTTP's consume read all at once.
 
 import { deepStrictEqual, ok } from "node:assert";
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { FETCH } from "../../../src/server/kafka/fetch.ts";
 import { type KafkaClient, only } from "../../support/kafka.ts";
 import { decodeBatches } from "../../support/kafka-batch.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { HttpRequest } from "./http-requests.ts";
 
 /** No drawn request names this topic. */

@@ -2,9 +2,9 @@
 // Then the faults end, and every request must end, all work must stop, and all nodes must have the same state.
 
 import type { Config } from "../../../src/base/config/mod.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { ALL_APIS } from "../../../src/server/kafka/protocol.ts";
+import { Prng } from "../../support/prng.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { type SimMember, TICK_MS } from "../../support/sim/member.ts";
 import { waitFor } from "../../support/sim/requests.ts";

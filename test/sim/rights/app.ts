@@ -1,9 +1,9 @@
 // An application with its token or user, a group without topics, and a consumer's offset.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { NO_NOTE } from "../../../src/base/model/group-commands.ts";
 import { Grant } from "../../../src/server/serving/grant.ts";
 import { rightsOf, tokenRights } from "../../../src/server/serving/holders.ts";
+import type { Prng } from "../../support/prng.ts";
 import type { SimNode } from "../../support/sim/node.ts";
 import { claim } from "../shadow.ts";
 

@@ -1,13 +1,13 @@
 // Applications on one node whose rights change, whose users are renamed, and whose tokens become users, in the middle of their
 // groups and transactions. All use one transactional id, their replaced producers go on, and so do short-lived tokens of theirs.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
-import { hash32 } from "../../../src/base/lib/checksum.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
+import { hash32 } from "../../../src/base/lib/codecs/checksum.ts";
 import { emptyEncodedBatch } from "../../../src/base/model/produce.ts";
 import { NO_TOPICS, overlap } from "../../../src/base/model/scopes.ts";
 import { Grant } from "../../../src/server/serving/grant.ts";
 import { guestScopeOf, shortLivedRights } from "../../../src/server/serving/holders.ts";
+import { Prng } from "../../support/prng.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { recordOf } from "../cluster/codecs.ts";
 import type { SeedResult } from "../run-seed.ts";

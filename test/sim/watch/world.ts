@@ -1,7 +1,7 @@
 // One seed of a cluster with a faulty bucket and changing leaders. At drawn moments a restore must have every record that is
 // older than the reported lag, or a problem must show in time. Each lasting fault must show as its own problem.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../../support/prng.ts";
 import type { BucketRules } from "../../support/sim/bucket.ts";
 import { BucketCluster } from "../../support/sim/bucket-cluster.ts";
 import type { SimCluster } from "../../support/sim/cluster.ts";

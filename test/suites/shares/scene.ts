@@ -1,7 +1,7 @@
 // Two teams on one node with a simulated disk, which serves HTTP and Kafka's protocol on loopback.
 
 import { expect } from "bun:test";
-import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../../src/server/kafka/groups/membership.ts";
 import { OFFSET_COMMIT } from "../../../src/server/kafka/groups/offsets.ts";
 import { KafkaListener } from "../../../src/server/kafka/mod.ts";

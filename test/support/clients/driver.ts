@@ -1,7 +1,7 @@
 // The driver of the JavaScript client. `drivers.ts` describes its commands.
 
 import { createInterface } from "node:readline";
-import { Ayder, AyderError, type Transaction } from "../../../src/client/client/mod.ts";
+import { Ayder, AyderError, type Transaction } from "../../../src/client/mod.ts";
 import type { Command } from "./drivers.ts";
 
 const clients = new Map<string, Ayder>();

@@ -3,7 +3,7 @@
 
 import { SQL } from "bun";
 import pg from "pg";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 
 const [, driver, node = "", port] = process.argv.slice(2);
 const url = `postgres://postgres@127.0.0.1:${port}/postgres`;

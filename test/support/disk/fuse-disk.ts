@@ -5,8 +5,8 @@
 
 import { dlopen, ptr } from "bun:ffi";
 import { openSync, readSync, writeSync } from "node:fs";
-import { viewOf } from "../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { viewOf } from "../../../src/base/lib/codecs/bytes.ts";
+import { Prng } from "../prng.ts";
 import { type Cut, VolatileDisk } from "./volatile-disk.ts";
 
 const [, , mountPoint = "", mebibytes = "256"] = process.argv;

@@ -1,7 +1,7 @@
 // A disk with a volatile write cache. Flushed writes survive a power cut. Of unflushed writes, any subset of sectors may
 // survive, in any order.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 
 /** The unit that a disk writes atomically. */
 export const SECTOR_BYTES = 512;

@@ -1,7 +1,7 @@
 // One run of the HTTP fuzzer against a running node. Workers send requests that depend on the seed, next to normal and
 // slow clients. At the end, the run checks the stored records, the memory and the open descriptors.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../prng.ts";
 import { descriptors, measureUse, type ResourceUse, settle } from "../process/resources.ts";
 import { SHAPES } from "./framing.ts";
 import { Canary } from "./normal-clients.ts";

@@ -3,7 +3,7 @@
 
 import { connect } from "node:http2";
 import { FRAME, FRAME_HEADER_BYTES } from "../../../bench/load/http2-frames.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../prng.ts";
 import {
   descriptors,
   measureUse,

@@ -2,7 +2,7 @@
 // overflowing windows, meaningless frames. Each one depends on the seed, and some are also damaged or cut off.
 
 import { FLAG, FRAME, frame, SETTING, WINDOW_MAX } from "../../../bench/load/http2-frames.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 import { oneOf, spoilBytes } from "./values.ts";
 
 /** The frames that one fuzzed HTTP/2 connection sends. */

@@ -1,9 +1,8 @@
 // The parsers of what Kafka's clients send, as targets of the fuzzer, and random records for them.
 
-import { unpackLz4 } from "../../../src/base/lib/lz4.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
-import { unpackSnappy } from "../../../src/base/lib/snappy.ts";
-import { Unpacked } from "../../../src/base/lib/unpacked.ts";
+import { unpackLz4 } from "../../../src/base/lib/codecs/lz4.ts";
+import { unpackSnappy } from "../../../src/base/lib/codecs/snappy.ts";
+import { Unpacked } from "../../../src/base/lib/codecs/unpacked.ts";
 import { AT } from "../../../src/base/model/batches/layout.ts";
 import { CODEC, RecordCursor } from "../../../src/base/model/record.ts";
 import { readHeader } from "../../../src/server/kafka/batches/batch-check.ts";
@@ -17,6 +16,7 @@ import { Malformed, WireReader } from "../../../src/server/kafka/wire/reader.ts"
 import { requestFrame } from "../kafka.ts";
 import { decodeBatches, encodeBatch, type KafkaRecord, seal } from "../kafka-batch.ts";
 import { packLz4, packSnappy } from "../kafka-codecs.ts";
+import { Prng } from "../prng.ts";
 import type { ParserTarget } from "./parsers.ts";
 import { oneOf } from "./values.ts";
 

@@ -2,9 +2,9 @@
 // nesting, size, memory or time.
 
 import { deflateRawSync, zstdCompressSync } from "node:zlib";
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { ErrorCode } from "../../../src/base/model/errors.ts";
 import { recordBudget, TapWriter } from "../../../src/query/operators/decode/avro-tap.ts";
+import type { Prng } from "../prng.ts";
 import { oneOf } from "./values.ts";
 
 /** A malicious schema with a record, which a node must refuse to decode. */

@@ -1,7 +1,7 @@
 // Feeds damaged input to parsers: valid seeds that are changed, cut, joined or contain wrong lengths. A parser must return
 // a result or a known error. Any other error is a fault, and so is excessive use of memory or time.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../prng.ts";
 import { oneOf, spoilBytes } from "./values.ts";
 
 /** A parser that the fuzzer feeds with random and damaged input. */

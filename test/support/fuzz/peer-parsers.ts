@@ -10,7 +10,7 @@ import { encodeWord, WordReader } from "../../../src/adapters/peers/hello.ts";
 import { ClusterKey } from "../../../src/adapters/peers/keys.ts";
 import { MessageReader } from "../../../src/adapters/peers/message-reader.ts";
 import { Outbox } from "../../../src/adapters/peers/outbox.ts";
-import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { aloneAs } from "../../../src/base/model/cluster.ts";
 import { CommandCursor, putCommand } from "../../../src/base/model/command-codec.ts";
 import { CHAIN_START } from "../../../src/engine/log/format/segment.ts";
@@ -22,7 +22,7 @@ import {
   encodeFragmentHead,
   encodeRaft,
   encodeRecordsHead,
-} from "../../../src/engine/replica/peer-codec.ts";
+} from "../../../src/engine/replica/peers/peer-codec.ts";
 import { encodeEntry } from "../log/segment-builder.ts";
 import type { ParserTarget } from "./parsers.ts";
 

@@ -2,7 +2,7 @@
 // extreme or damaged. Each request contains a unique marker and lists the errors that must echo it.
 
 import { gzipSync } from "node:zlib";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 import {
   type FuzzSchema,
   looseJson,

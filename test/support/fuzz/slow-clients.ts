@@ -1,7 +1,7 @@
 // Slow clients that run next to the fuzzer: they send requests byte by byte, send nothing at all, or do not read large
 // replies and streams.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 import { Wire } from "./wire.ts";
 
 const AUTH = "Host: node\r\nAuthorization: Bearer fuzz\r\n";

@@ -6,7 +6,7 @@ import { deflateRawSync } from "node:zlib";
 import { loadConfig } from "../../../src/base/config/mod.ts";
 import { parseTokens } from "../../../src/base/config/tokens.ts";
 import { parseNodes } from "../../../src/base/config/topology.ts";
-import { parseExactJson, parseJson, writeJson } from "../../../src/base/lib/json.ts";
+import { parseExactJson, parseJson, writeJson } from "../../../src/base/lib/json/json.ts";
 import { DecodeError } from "../../../src/query/operators/decode/decoder.ts";
 import { Decoders } from "../../../src/query/operators/decode/make.ts";
 import { unsnap } from "../../../src/query/operators/decode/snappy.ts";

@@ -1,6 +1,6 @@
 // Values for fuzzing: valid ones from a JSON schema, extreme ones of every type, and functions that damage valid ones.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 
 /** The parts of a JSON schema that the fuzzer uses. */
 export interface FuzzSchema {

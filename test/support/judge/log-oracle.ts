@@ -1,7 +1,7 @@
 // Checks the content of a log after crashes. A record's value starts with the record's name, and the rest is derived from the name. The check
 // can therefore compare every byte, but stores only one number per offset.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { Prng } from "../prng.ts";
 import { committedOffset, readFrom, type WriteReply } from "../process/node-client.ts";
 
 const LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+-";

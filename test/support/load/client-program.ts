@@ -2,7 +2,7 @@
 // It prints a line when it takes a page and when it is done with it. Usage: bun client-program.ts consume|work URL…
 
 import { writeSync } from "node:fs";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 
 const [role, ...nodes] = process.argv.slice(2);
 const ayder = new Ayder({ nodes });

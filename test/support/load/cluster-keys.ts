@@ -2,8 +2,8 @@
 // reads from any node. A watch returns all states of the keys, so that everything that the clients saw can be checked for
 // linearizability.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { KeyWrite, Operation } from "../judge/history.ts";
+import type { Prng } from "../prng.ts";
 import type { ClusterNode } from "../process/cluster.ts";
 import type { ReplyFields } from "../process/cluster-client.ts";
 import { headersOf } from "../process/node-client.ts";

@@ -3,9 +3,9 @@
 // writes with an unknown outcome if these have an idempotency key. `LogOracle` checks the acknowledged writes, and the history
 // of all operations must be linearizable.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { type AppendOperation, checkHistory, type Operation } from "../judge/history.ts";
 import { LogOracle, recordValues } from "../judge/log-oracle.ts";
+import type { Prng } from "../prng.ts";
 import type { Cluster, ClusterNode } from "../process/cluster.ts";
 import { isRefused, type ReplyFields } from "../process/cluster-client.ts";
 import { headersOf, readFrom } from "../process/node-client.ts";

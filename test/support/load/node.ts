@@ -1,8 +1,8 @@
 // Many concurrent writers to one node, until the node is killed or the test stops them. `LogOracle` checks the acknowledged
 // writes. Writes with an idempotency key and without a reply are repeated later.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { type LogOracle, recordValues } from "../judge/log-oracle.ts";
+import type { Prng } from "../prng.ts";
 import { waitUntil } from "../process/node.ts";
 import {
   commit,

@@ -2,7 +2,7 @@
 // replays, many partitions, a quiet topic beside a busy one. Each call of `act` is one small step of such a use.
 
 import { gzipSync } from "node:zlib";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 
 /** Sends a request to the cluster's leader. Returns undefined if the request's outcome is unknown. */
 export type Ask = (

@@ -1,13 +1,13 @@
 // A log on a simulated disk with the state files that follow from it, for tests of state files.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { fileName } from "../../../src/engine/log/format/files.ts";
 import { scanSegment } from "../../../src/engine/log/format/segment-scan.ts";
 import { deriveSegment } from "../../../src/engine/log/state/derive.ts";
 import { mergeBase } from "../../../src/engine/log/state/merge.ts";
 import { StateFileReader } from "../../../src/engine/log/state/state-file.ts";
-import type { Applier } from "../../../src/engine/replica/apply.ts";
+import type { Applier } from "../../../src/engine/replica/entries/apply.ts";
 import { TopicsState } from "../../../src/engine/topics/mod.ts";
+import { Prng } from "../prng.ts";
 import { SimDirectory } from "../sim/directory.ts";
 import { CLUSTER_ID, SegmentBuilder } from "./segment-builder.ts";
 

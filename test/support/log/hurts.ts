@@ -1,7 +1,7 @@
 // The ways in which a file of a stopped node gets damaged.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type { Files } from "../../../src/engine/log/mod.ts";
+import type { Prng } from "../prng.ts";
 
 const KINDS = [
   "log",

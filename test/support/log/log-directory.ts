@@ -1,6 +1,5 @@
 // Creates data directories as a node leaves them, for tests of recovery.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { aloneAs } from "../../../src/base/model/cluster.ts";
 import type { Files } from "../../../src/engine/log/disk.ts";
 import { FORMAT_VERSION, fileName } from "../../../src/engine/log/format/files.ts";
@@ -24,6 +23,7 @@ import { encodeSegmentHeader } from "../../../src/engine/log/format/segment.ts";
 import { openIdentity } from "../../../src/engine/log/recovery/identity.ts";
 import { type RecoveredLog, recover } from "../../../src/engine/log/recovery/recovery.ts";
 import { replaceFile } from "../../../src/engine/log/run-job.ts";
+import { Prng } from "../prng.ts";
 import { SimDirectory } from "../sim/directory.ts";
 import { CLUSTER_ID, type SegmentBuilder } from "./segment-builder.ts";
 

@@ -1,7 +1,7 @@
 // Builds segment files byte by byte, in the format that a node writes, for tests of recovery.
 
-import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
-import { crc32 } from "../../../src/base/lib/checksum.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../src/base/lib/codecs/checksum.ts";
 import { putChunk } from "../../../src/base/model/chunk-codec.ts";
 import { BATCH_FIELD_BYTES, CHUNK_COMMAND_BYTES } from "../../../src/base/model/command-codec.ts";
 import { putRecord, recordSize } from "../../../src/base/model/record.ts";

@@ -1,7 +1,7 @@
 // Node-to-node transports over loopback whose traffic a test can inspect, and clients that break the peer protocol.
 
 import { ClusterTransport, type ClusterTransportOptions } from "../../../src/adapters/peers/mod.ts";
-import { createLogger } from "../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { helloOf, Listener } from "../../suites/transport.ts";
 
 const WAIT_MS_MAX = 10_000;

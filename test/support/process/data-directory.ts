@@ -10,7 +10,7 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { fileName } from "../../../src/engine/log/format/files.ts";
 import { manifestOf } from "../../../src/engine/log/format/manifest.ts";
 import { decodeChecked, encodeChecked } from "../../../src/engine/log/format/metadata.ts";

@@ -1,7 +1,7 @@
 // Draws how many HTTP threads the nodes of tests have, because a node with four processors starts them by default.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { runningFile } from "../../tiers.ts";
+import { Prng } from "../prng.ts";
 
 const THREADS_MAX = 2;
 /** The files that test a node's contract, which must hold with and without threads. */

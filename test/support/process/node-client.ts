@@ -1,7 +1,7 @@
 // The HTTP requests that fault tests send to a node, with its bearer token. Each function throws if the connection breaks.
 
 import { expect } from "bun:test";
-import { isLoopbackAuthority } from "../../../src/base/lib/loopback.ts";
+import { isLoopbackAuthority } from "../../../src/base/lib/text/loopback.ts";
 
 /** Bearer token of test nodes with an address outside loopback, where the default token is not accepted. */
 export const NETWORK_TOKEN = "token-of-nodes-with-an-address";

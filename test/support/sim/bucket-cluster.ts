@@ -1,6 +1,5 @@
 // A simulated cluster whose nodes run the real work with one simulated bucket.
 
-import { Prng } from "../../../src/base/lib/prng.ts";
 import { succeed } from "../../../src/base/lib/result.ts";
 import type { Problem } from "../../../src/base/model/vitals.ts";
 import {
@@ -18,6 +17,7 @@ import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
 import type { NodeOptions } from "../../../src/engine/lifecycle/mod.ts";
 import { FileError } from "../../../src/engine/log/mod.ts";
 import { problemsOfBucket } from "../../../src/server/monitor/bucket-problems.ts";
+import { Prng } from "../prng.ts";
 import { SIM_ZSTD, SimBucket } from "./bucket.ts";
 import { SimCluster, type SimClusterOptions } from "./cluster.ts";
 import { SimDirectory } from "./directory.ts";

@@ -1,7 +1,6 @@
 // A simulated single node with all its work on a simulated bucket: backups, packs and deletions.
 
-import { silentLogger } from "../../../src/base/lib/logger.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import {
   BUCKET_TUNING,
   BucketService,
@@ -9,6 +8,7 @@ import {
   BucketStatus,
 } from "../../../src/engine/bucket/mod.ts";
 import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
+import { Prng } from "../prng.ts";
 import { SIM_ZSTD, SimBucket } from "./bucket.ts";
 import type { SimNode } from "./node.ts";
 

@@ -1,7 +1,6 @@
 // A bucket in memory, on a simulated clock. With faults it delays, refuses, flips bits, loses replies, and lands an upload after
 // its timeout or after its sender's death. Its rules refuse requests for good, as a policy does.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import {
   type Bucket,
   BucketError,
@@ -9,6 +8,7 @@ import {
   type ListOptions,
   type Zstd,
 } from "../../../src/engine/bucket/port.ts";
+import type { Prng } from "../prng.ts";
 
 /** How badly a simulated bucket behaves. */
 export interface BucketFaults {

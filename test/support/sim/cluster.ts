@@ -2,13 +2,13 @@
 // test/sim use random operations instead. All nodes use one clock, and the seed determines every random choice.
 
 import { drainMicrotasks } from "bun:jsc";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import type { Result } from "../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import type { WriteConcern } from "../../../src/base/model/produce.ts";
 import type { NodeOptions, NodeTuning } from "../../../src/engine/lifecycle/mod.ts";
 import type { LogLimits } from "../../../src/engine/log/mod.ts";
 import type { PeerAddress } from "../../../src/engine/replica/ports.ts";
+import { Prng } from "../prng.ts";
 import { SimCrash } from "./disk.ts";
 import { isSentOn, SimMember, TICK_MS } from "./member.ts";
 import { SimNetwork } from "./network.ts";

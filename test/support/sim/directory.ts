@@ -3,8 +3,8 @@
 // ones did.
 
 import { assert } from "../../../src/base/lib/assert.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import { FileError, type Files } from "../../../src/engine/log/disk.ts";
+import type { Prng } from "../prng.ts";
 import { SimFile, type Survival } from "./file.ts";
 
 /** Thrown to simulate a power failure inside a file operation. Production code never catches it. */

@@ -7,9 +7,8 @@ import {
   slabBytes,
 } from "../../../src/adapters/io/measured-disk.ts";
 import { assert } from "../../../src/base/lib/assert.ts";
-import { isZero } from "../../../src/base/lib/bytes.ts";
-import { Histogram } from "../../../src/base/lib/histogram.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import { isZero } from "../../../src/base/lib/codecs/bytes.ts";
+import { Histogram } from "../../../src/base/lib/collections/histogram.ts";
 import {
   type DiskCompletion,
   type DiskFile,
@@ -19,6 +18,7 @@ import {
 import { type DiskQueue, diskQueueOf } from "../../../src/engine/log/job-queues.ts";
 import type { DiskJob } from "../../../src/engine/log/jobs.ts";
 import { runJob } from "../../../src/engine/log/run-job.ts";
+import type { Prng } from "../prng.ts";
 import { SimCrash, SimDirectory } from "./directory.ts";
 import type { SimFile } from "./file.ts";
 

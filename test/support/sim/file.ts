@@ -1,7 +1,7 @@
 // A simulated file: what readers see, what is durable, and what a crash may keep or lose. A crash decides separately for
 // each sector of an unsynced write.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 
 /** Which unsynced changes survive a crash: all, none, or a random part. */
 export type Survival = "all" | "none" | "some";

@@ -2,7 +2,7 @@
 
 import { Listener } from "../../../src/adapters/io/mod.ts";
 import { limits, loadConfig, memoryPlanOf } from "../../../src/base/config/mod.ts";
-import { type Logger, silentLogger } from "../../../src/base/lib/logger.ts";
+import { type Logger, silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { type Refusal, refuse } from "../../../src/base/model/errors.ts";
 import { NodeProbe } from "../../../src/engine/broker/mod.ts";
 import { WAITING_BROKER } from "../../../src/engine/broker/waiting-broker.ts";

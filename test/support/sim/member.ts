@@ -1,7 +1,6 @@
 // A node of a simulated cluster and all its restarts: the production class `Node` on a simulated disk and network.
 
-import type { Logger } from "../../../src/base/lib/logger.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Logger } from "../../../src/base/lib/runtime/logger.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import type { ProduceSink } from "../../../src/base/model/produce.ts";
@@ -13,6 +12,7 @@ import type { LogLimits } from "../../../src/engine/log/mod.ts";
 import type { Clock, Replica } from "../../../src/engine/replica/mod.ts";
 import type { PeerAddress } from "../../../src/engine/replica/ports.ts";
 import { TappedTransport } from "../peers/tapped-transport.ts";
+import type { Prng } from "../prng.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { SimDirectory } from "./directory.ts";
 import { SimDisk } from "./disk.ts";

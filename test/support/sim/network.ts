@@ -3,7 +3,6 @@
 // nothing within one priority. When it breaks, all messages after some point are lost.
 
 import { assert } from "../../../src/base/lib/assert.ts";
-import type { Prng } from "../../../src/base/lib/prng.ts";
 import type {
   Delivery,
   PeerAddress,
@@ -11,6 +10,7 @@ import type {
   PeerLink,
   Transport,
 } from "../../../src/engine/replica/ports.ts";
+import type { Prng } from "../prng.ts";
 
 /** Options of a simulated network. */
 export interface SimNetworkOptions {

@@ -2,9 +2,8 @@
 // operations.
 
 import { drainMicrotasks } from "bun:jsc";
-import { silentLogger } from "../../../src/base/lib/logger.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
 import type { Result } from "../../../src/base/lib/result.ts";
+import { silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import type { Refusal } from "../../../src/base/model/errors.ts";
 import type { ProduceSink } from "../../../src/base/model/produce.ts";
 import { RecordCursor } from "../../../src/base/model/record.ts";
@@ -15,6 +14,7 @@ import type { NodeTuning } from "../../../src/engine/lifecycle/mod.ts";
 import { Node } from "../../../src/engine/lifecycle/mod.ts";
 import type { LogLimits } from "../../../src/engine/log/mod.ts";
 import { noPeers, type Replica } from "../../../src/engine/replica/mod.ts";
+import { Prng } from "../prng.ts";
 import { SimDisk, type SimDiskOptions } from "./disk.ts";
 import { BROKER_LIMITS, liveOf } from "./limits.ts";
 import { type ProduceFields, produceRequest, waitFor } from "./requests.ts";

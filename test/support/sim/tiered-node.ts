@@ -1,7 +1,6 @@
 // A simulated single node that moves its old records to a simulated bucket. It takes no backups.
 
-import { silentLogger } from "../../../src/base/lib/logger.ts";
-import { Prng } from "../../../src/base/lib/prng.ts";
+import { silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { markerKey } from "../../../src/engine/bucket/layout.ts";
 import {
   BUCKET_TUNING,
@@ -13,6 +12,7 @@ import { PackFinder } from "../../../src/engine/bucket/packs/finder.ts";
 import { PackReader } from "../../../src/engine/bucket/packs/reader.ts";
 import { Rounds } from "../../../src/engine/bucket/packs/rounds.ts";
 import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
+import { Prng } from "../prng.ts";
 import { SIM_ZSTD, SimBucket } from "./bucket.ts";
 import type { SimNode } from "./node.ts";
 

@@ -1,6 +1,6 @@
 // A transactional producer of Kafka that calls the broker of a simulated node. Each method runs the node until it has its answer.
 
-import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { NO_NOTE } from "../../../src/base/model/group-commands.ts";
 import { emptyEncodedBatch } from "../../../src/base/model/produce.ts";
 import { putRecord, recordSize } from "../../../src/base/model/record.ts";

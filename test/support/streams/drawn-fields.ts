@@ -1,6 +1,6 @@
 // Draws fields of every kind: the JSON of their values in varied spellings, and the cells that SQL must reply for them.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 import { parseDigits } from "./digits.ts";
 
 /** A value as a record spells it, and as `parseDigits` reads it from a reply. */

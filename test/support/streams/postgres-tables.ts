@@ -1,6 +1,6 @@
 // Seeded logs, orders, customers and clicks, with the tables that a PostgreSQL user would declare for them.
 
-import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Prng } from "../prng.ts";
 
 /** The composite types of `TABLES`. */
 export const TYPES = `

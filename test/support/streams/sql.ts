@@ -3,7 +3,7 @@
 
 import type { DuckDBConnection } from "@duckdb/node-api";
 import fc from "fast-check";
-import { parseExactJson } from "../../../src/base/lib/json.ts";
+import { parseExactJson } from "../../../src/base/lib/json/json.ts";
 import type { Fields, Value } from "../../../src/query/operators/compare.ts";
 import type { Condition } from "../../../src/query/operators/predicate.ts";
 import type { TimedRecord } from "./run.ts";

@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { Ayder } from "../../../src/client/client/mod.ts";
+import { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../available.ts";
 import { PYTHON } from "../clients/drivers.ts";
 import { waitUntil, within } from "../process/node.ts";

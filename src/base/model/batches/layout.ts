@@ -8,7 +8,7 @@
 //   length | attributes i8 | time delta | offset delta | key length | key | value length | value
 //   | header count | [name length | name | value length | value]…
 
-import { viewOf } from "../../lib/bytes.ts";
+import { viewOf } from "../../lib/codecs/bytes.ts";
 
 /** Positions of the fields of a batch's header. */
 export const AT = {

@@ -1,11 +1,11 @@
 // The one place that opens a whole batch into the records that the log would have stored for it.
 
 import { gunzipSync, zstdDecompressSync } from "node:zlib";
-import { free } from "../../lib/bytes.ts";
+import { free } from "../../lib/codecs/bytes.ts";
+import { unpackLz4 } from "../../lib/codecs/lz4.ts";
+import { unpackSnappy } from "../../lib/codecs/snappy.ts";
+import { type UnpackErrors, Unpacked } from "../../lib/codecs/unpacked.ts";
 import { DamagedRecords, orDamage } from "../../lib/fatal.ts";
-import { unpackLz4 } from "../../lib/lz4.ts";
-import { unpackSnappy } from "../../lib/snappy.ts";
-import { type UnpackErrors, Unpacked } from "../../lib/unpacked.ts";
 import { CODEC, RecordCursor, type RecordSlice } from "../record.ts";
 import { convertRecords } from "./convert.ts";
 import { AT, memoryOf } from "./layout.ts";

@@ -7,7 +7,7 @@
 // Invariant: assignments are given out only for the newest generation, which begins once every member of the one before has
 // joined again or has been given its time to do so.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { GROUP_KIND } from "../../../base/model/group-rows.ts";
 import type { BrokerTuning } from "../tuning.ts";

@@ -2,7 +2,7 @@
 //
 //   length u32 | the fields as JSON, with the length of each protocol's metadata | the metadata, one after the other
 
-import { ByteWriter, decodeText, encodeText, viewOf } from "../../../base/lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import type { JoinRequest, Protocol } from "./classic-protocol.ts";
 import { CONSUMER_TYPE, subscribedTopics } from "./consumer-protocol.ts";
 

@@ -20,8 +20,8 @@
 // to the other members with that pattern (`#shareMatches`). `adopt` converts a classic group, and
 // `classicImage` converts back. `join`, `sync` and `heartbeat` serve classic members meanwhile.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { GROUP_KIND } from "../../../base/model/group-rows.ts";
 import { hasName } from "../../../base/model/scopes.ts";

@@ -8,7 +8,7 @@
 // the member has owned that partition ever since. `keptSince` has the first valid epoch of each
 // partition, and `keptEpoch` is the default for those that it omits.
 
-import { ByteWriter, decodeText, encodeText, viewOf } from "../../../base/lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { AssignorName } from "./assignors.ts";
 import { type Profile, profileOf } from "./classic-member.ts";

@@ -5,7 +5,7 @@
 //   assignment     version i16 | count i32 | count × (topic | count i32 | count × partition i32) | …
 //   topic          length i16 | UTF-8
 
-import { decodeText, encodeText, viewOf } from "../../../base/lib/bytes.ts";
+import { decodeText, encodeText, viewOf } from "../../../base/lib/codecs/bytes.ts";
 
 /** The protocol type of consumers. Kafka Connect and schema registries form groups of other types. */
 export const CONSUMER_TYPE = "consumer";

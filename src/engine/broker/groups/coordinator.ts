@@ -2,7 +2,7 @@
 // Invariant: a partition has at most one owner, and moves only when that owner holds no page of it: when it asks for the next
 // page, leaves, or has timed out. A new leader restores the members and their partitions from the log.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { GROUP_KIND, type GroupAddress } from "../../../base/model/group-rows.ts";
 import type { GroupImage, LoadedGroup } from "./group-store.ts";
 

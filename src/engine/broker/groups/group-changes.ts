@@ -1,7 +1,7 @@
 // Decides changes of consumer groups: offset commits, offset resets and deletions. These changes are not queued, because
 // they do not depend on each other, and many of them share one log entry.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Replica } from "../../replica/mod.ts";

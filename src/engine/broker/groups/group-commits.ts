@@ -1,6 +1,6 @@
 // Tracks the committed offsets of consumer groups, including the leader's unapplied log entries, and logs changes to them.
 
-import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
+import { decodeLatin1, decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { COMMAND_HEADER_BYTES, POSITIONED_FIXED_BYTES } from "../../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import {

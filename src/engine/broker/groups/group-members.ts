@@ -12,7 +12,7 @@
 // `commitRefusal` stops commits for partitions that a member no longer owns. A new leader loads the
 // stored groups (`#begin`), and a deposed one forgets all members (`#drop`).
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import type { Result } from "../../../base/lib/result.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";

@@ -2,7 +2,7 @@
 // used: consumers that take a new group name for each run leave an unused group behind every time. By default it deletes
 // only those whose readers could not tell, and counts the other idle ones.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../../../base/model/group-commands.ts";
 import { REDRIVE_GROUP } from "../../../base/model/queue.ts";
 import { hasName } from "../../../base/model/scopes.ts";

@@ -1,6 +1,6 @@
 // Connects the parts of the broker that decide about consumer groups.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { KEYED_NO_TOPIC } from "../../../base/model/keyed-commands.ts";
 import { hasName, partsOfName, type Scope } from "../../../base/model/scopes.ts";
 import type { Shares } from "../../../base/model/shares.ts";

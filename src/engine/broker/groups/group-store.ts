@@ -13,7 +13,7 @@
 // A leader can therefore fail with only a part of a change committed. The head has a sum of the
 // checksums of all other rows, by which `load` recognises that case and reports `isWhole: false`.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { COMMAND_HEADER_BYTES } from "../../../base/model/command-codec.ts";
 import type { Refusal } from "../../../base/model/errors.ts";

@@ -15,7 +15,7 @@
 // A commit checks the member (`fence`) and writes the offsets (`plan`) in the same turn, so no
 // rebalance can come between the two. `../kafka/DESIGN.md` has the design.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type GroupNote, METADATA_BYTES_MAX } from "../../../base/model/group-commands.ts";
 import { KEYED_NO_TOPIC } from "../../../base/model/keyed-commands.ts";

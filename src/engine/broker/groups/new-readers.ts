@@ -1,7 +1,7 @@
 // The groups that read a topic, or have members in it, and have never committed there. The log has no offset of them, so each node
 // remembers them in memory, for the lists of groups, the lag and the problems.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 

@@ -2,7 +2,7 @@
 // node can list them. A node tells the leader its address until it has applied it. A number is never given to another node.
 // A node has one number for all its listeners.
 
-import { ByteWriter, decodeText, encodeText, viewOf } from "../../../base/lib/bytes.ts";
+import { ByteWriter, decodeText, encodeText, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import {
   type KafkaAddress,
   type KafkaAddresses,

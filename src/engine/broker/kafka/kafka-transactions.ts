@@ -15,7 +15,7 @@
 // entry, so the producer cannot commit the rest. `LoggedTransactions` writes the changes.
 // DESIGN.md in this folder has the design.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { EncodedBatch } from "../../../base/model/produce.ts";

@@ -13,7 +13,7 @@
 // A pending offset is dropped when a newer one of the same group and partition is committed,
 // because the transaction's commit would otherwise replace the newer offset.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { encodeCommand, putCommand } from "../../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { KeyedCommand } from "../../../base/model/keyed-commands.ts";

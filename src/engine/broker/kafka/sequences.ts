@@ -2,7 +2,7 @@
 // A state goes into the entry of its records, so every later leader knows exactly the batches that its log has. Forgets
 // producers that are idle, and when there are too many, the oldest ones of the scope that has most.
 
-import type { ByteWriter } from "../../../base/lib/bytes.ts";
+import type { ByteWriter } from "../../../base/lib/codecs/bytes.ts";
 import { COMMAND_HEADER_BYTES } from "../../../base/model/command-codec.ts";
 import type { EncodedBatch } from "../../../base/model/produce.ts";
 import {

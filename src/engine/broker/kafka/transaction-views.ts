@@ -1,6 +1,6 @@
 // What tools can see of Kafka's transactions and producers: the applied state, read-only.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { SEQUENCE_MAX } from "../../../base/model/producer-codec.ts";
 import type { Shares } from "../../../base/model/shares.ts";
 import type { TransactionHead } from "../../../base/model/transaction-commands.ts";

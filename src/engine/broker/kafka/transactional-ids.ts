@@ -1,7 +1,7 @@
 // Keeps the states of Kafka's transactional ids on the leader: the applied ones, and those in entries that are not applied yet.
 // Forgets ids that are idle, and the oldest ended ones when there are too many.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { encodeCommand, putCommand } from "../../../base/model/command-codec.ts";
 import { logIdOf } from "../../../base/model/repair-commands.ts";
 import { fullName, partsOfName, type Scope } from "../../../base/model/scopes.ts";

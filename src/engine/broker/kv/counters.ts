@@ -1,6 +1,6 @@
 // Counters are ordinary keys whose value is a whole number in decimal text. The leader computes each sum and logs it as a put.
 
-import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
+import { decodeLatin1, decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { cutText } from "../../../base/model/invalid-parameter.ts";

@@ -2,7 +2,7 @@
 // its unapplied log entries. An accepted write goes into the log entry being built, with its outcome. A refused write
 // never enters the log.
 
-import { decodeLatin1, decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeLatin1, decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";

@@ -1,6 +1,6 @@
 // Walks over the commands of entries that were read from the log.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { CommandCursor } from "../../../base/model/command-codec.ts";
 import {
   ENTRY_HEADER_BYTES,

@@ -13,7 +13,7 @@
 // Since the letter and the settlement share an entry, no crash leaves a job in both places or in
 // neither.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { editedRecord } from "../../../base/model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../../base/model/produce.ts";

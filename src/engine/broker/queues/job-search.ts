@@ -13,7 +13,7 @@
 // find no job, because its budget has ended. `lens` gives the same knowledge as a filter to a
 // caller that reads the topic itself. A damaged record counts as missing, so it hides no other job.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import type { DeadJob } from "../../../base/model/dead-job.ts";

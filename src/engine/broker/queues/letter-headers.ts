@@ -1,6 +1,6 @@
 // The headers by which a dead letter names its origin, and by which the copy that a redrive appends names its queue.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import {
   type HeaderEdit,
   headerTexts,

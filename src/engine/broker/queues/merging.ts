@@ -15,7 +15,7 @@
 // attempts, excluded by `coalesceHeader`, or changed by an unapplied entry. Merging less is always
 // safe, because the remaining jobs just run.
 
-import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
+import { decodeLatin1, decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import {
   headerTexts,

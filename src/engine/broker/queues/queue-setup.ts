@@ -1,6 +1,6 @@
 // Creates work queues and changes their settings, on the leader.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { FEATURE } from "../../../base/model/features.ts";

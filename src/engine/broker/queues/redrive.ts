@@ -15,7 +15,7 @@
 // applied. A run ends with the letters that a partition had when the run reached it, so a job that
 // dies again cannot keep it going.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";

@@ -2,7 +2,7 @@
 // are counted as lost, and no longer block their keys. The same sweep ends cancelled jobs whose lease is over, and removes
 // dead jobs without a record and cancel marks that are no longer needed.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
 import {
   MESSAGE_SETTLED_BYTES,

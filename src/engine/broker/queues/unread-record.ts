@@ -1,7 +1,7 @@
 // Takes from a record what a work queue needs to know before it hands the job out: its key and its delay.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
-import { hash32 } from "../../../base/lib/checksum.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { hash32 } from "../../../base/lib/codecs/checksum.ts";
 import {
   DELAY_HEADER,
   NOT_BEFORE_HEADER,

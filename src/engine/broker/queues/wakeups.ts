@@ -6,7 +6,7 @@
 // - a time that the queue has asked for, such as the end of a lease.
 // A needless event is cheap, so callers wake a queue when in doubt.
 
-import { DeadlineHeap } from "../../../base/lib/deadline-heap.ts";
+import { DeadlineHeap } from "../../../base/lib/collections/deadline-heap.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";

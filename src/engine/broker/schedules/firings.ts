@@ -16,7 +16,7 @@
 // The records and the row share one log entry, so a new leader finds both or neither, and no due
 // time fires twice. A schedule that an unapplied entry changes is skipped, since its row is stale.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { CHUNK_COMMAND_BYTES } from "../../../base/model/command-codec.ts";
 import { type After, dueTimesOfRow, lastDue } from "../../../base/model/due-times.ts";
 import type { Refusal } from "../../../base/model/errors.ts";

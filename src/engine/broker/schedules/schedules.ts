@@ -1,6 +1,6 @@
 // Decides changes of schedules on the leader, as parts of transactions, and shows schedules on every node.
 
-import { decodeLatin1, decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeLatin1, decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { COMMAND_HEADER_BYTES, putCommand } from "../../../base/model/command-codec.ts";
 import { beatAfter, dueTimesOf, dueTimesOfRow } from "../../../base/model/due-times.ts";

@@ -1,8 +1,8 @@
 // The checkpoints of a cluster in a bucket, and the description `done` that completes each: eight hexadecimal digits of a
 // checksum, then JSON.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import type { PackSeries } from "../../../base/model/pack-commands.ts";
 import { type ChainEnd, dataFormat, SORTED_FORMAT } from "../../log/mod.ts";
 import type { Replica } from "../../replica/mod.ts";

@@ -1,6 +1,6 @@
 // Finds where the backup in a leader's folder ends, and how far a restore from it would get.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { type EntryHeader, newEntryHeader, readEntryHeader } from "../../log/mod.ts";
 import {
   type CheckpointName,

@@ -2,7 +2,7 @@
 // So each leader draws a claim, commits it, and shows it in the bucket before it writes there: a claim in the bucket that the log
 // lacks is from a copy.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { succeed } from "../../../base/lib/result.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, NO_KEY } from "../../../base/model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";

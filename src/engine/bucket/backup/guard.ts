@@ -27,7 +27,7 @@
 // was written by another copy. If the folder then has none of this copy's claims, either copy may be
 // the original, so `#diverge` also contests the folder.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import type { Fence } from "../dependencies.ts";
 import {
   claimKey,

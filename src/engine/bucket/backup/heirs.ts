@@ -2,7 +2,7 @@
 // folder. A take-over changes only the folder of the cluster that it names, so a borrowed folder stays borrowed through any
 // chain of restores.
 
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { heirKey, heirRecordKey } from "../layout.ts";
 import { type Bucket, BucketError } from "../port.ts";

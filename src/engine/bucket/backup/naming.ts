@@ -1,6 +1,6 @@
 // The operator's command that says whose a folder is: it lifts the fences of the cluster that receives it.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { BucketClaim, BucketClaimed } from "../../broker/mod.ts";

@@ -1,6 +1,6 @@
 // Uploads committed entries as log objects, in order. It reads them like a follower.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { newEntryHeader, readEntryHeader } from "../../log/mod.ts";
 import { type LogName, logKey } from "../layout.ts";
 import type { IndexRange } from "./catalog.ts";

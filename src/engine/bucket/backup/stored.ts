@@ -1,7 +1,7 @@
 // Reads the backup of one cluster in a bucket, for a restore or a verification: which points it can restore, and its verified
 // objects. Damage is a `FileError` (`damaged`) that names the object.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { CommandCursor, type ControlCommand } from "../../../base/model/command-codec.ts";
 import {
   BackupParser,

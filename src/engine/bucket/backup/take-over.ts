@@ -1,6 +1,6 @@
 // Makes a restored cluster the owner of its source's folder.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { heirRecordKey } from "../layout.ts";
 import { recordOnlySource } from "../legacy.ts";

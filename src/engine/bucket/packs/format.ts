@@ -3,8 +3,8 @@
 // Every parser returns undefined for damaged bytes. docs/design/format.md describes the layout.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { ByteWriter, getU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { ByteWriter, getU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { partitionKey, type StoredSlice, slicesOfKept } from "../../log/mod.ts";
 import type { Zstd } from "../port.ts";

@@ -1,8 +1,8 @@
 // The records that one round has gathered from local files, as compressed blocks for each partition.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { ByteWriter, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { ByteWriter, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { isBatch, plainBytesOf } from "../../../base/model/batches/whole.ts";
 import { clipSlice, hideAborted } from "../../../base/model/holes.ts";

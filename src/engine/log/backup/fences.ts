@@ -1,7 +1,7 @@
 // Fences the transactional producers of a restored log whose ids do not name the log that wrote them. A
 // transaction that began after the backup could otherwise commit its second half.
 
-import { decodeText, viewOf } from "../../../base/lib/bytes.ts";
+import { decodeText, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { COMMAND, type CommandCursor, encodeCommand } from "../../../base/model/command-codec.ts";
 import {
   KEYED_TABLE,

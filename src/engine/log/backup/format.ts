@@ -3,8 +3,8 @@
 // verified. Drawn in docs/design/format.md.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { decodeText, encodeText, getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { decodeText, encodeText, getU64, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { FileError } from "../disk.ts";
 import { EXTENDED_FORMAT, fileName, isKnownFormat, parseFileName } from "../format/files.ts";
 import type { ChainEnd } from "../format/segment.ts";

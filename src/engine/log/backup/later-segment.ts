@@ -1,8 +1,8 @@
 // A segment that a restore fills with entries which came after its backup.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import type { Files } from "../disk.ts";
 import { fileName } from "../format/files.ts";

@@ -3,8 +3,8 @@
 // written last, so an incomplete directory cannot be started.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { aloneAs } from "../../../base/model/cluster.ts";
 import { OLD_LEVEL } from "../../../base/model/legacy.ts";
 import { PlainFiles } from "../compression/plain-files.ts";

@@ -1,7 +1,7 @@
 // Reads one topic from the files of a log: its records in the order of their offsets, and the committed offsets of its
 // groups.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { COMMAND, type CommandCursor } from "../../../base/model/command-codec.ts";
 import { isOfGroup } from "../../../base/model/group-commands.ts";
 import { type CopiedRecord, copyOf } from "../../../base/model/header-list.ts";

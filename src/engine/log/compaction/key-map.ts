@@ -6,7 +6,7 @@
 //   count u32 | salt u32 | slots of: hash 16 | f64: 2 × (last offset + 1) + flag, or 0 in a free slot
 
 import { assert } from "../../../base/lib/assert.ts";
-import { sha256Into } from "../../../base/lib/checksum.ts";
+import { sha256Into } from "../../../base/lib/codecs/checksum.ts";
 
 /** Memory of one slot. */
 const KEY_SLOT_BYTES = 24;

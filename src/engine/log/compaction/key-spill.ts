@@ -3,8 +3,8 @@
 //
 //   for each window, for each page of its map: checksum u32 | zero u32 | slots
 
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { FileError, type Files, type ReadableFiles } from "../disk.ts";
 import type { SpillJob } from "../jobs.ts";
 import { KeyMap } from "./key-map.ts";

@@ -1,7 +1,7 @@
 // Turns the plan of a file into the entries of its archive, fragment by fragment. It runs on the thread of the jobs.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { SAMPLED } from "../compression/steps.ts";
 import type { ReadableFiles } from "../disk.ts";
 import { laidOutBytes, layOut } from "../format/archive-layout.ts";

@@ -1,8 +1,8 @@
 // The jobs that write a compressed file. Nothing refers to it before it is complete.
 
-import { free } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
-import { compressFrame } from "../../../base/lib/zstandard.ts";
+import { free } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
+import { compressFrame } from "../../../base/lib/codecs/zstandard.ts";
 import { damaged, FileError, type Files } from "../disk.ts";
 import {
   blockCount,

@@ -1,7 +1,7 @@
 // What the jobs of a rewrite read from memory. Compaction by key reads partition by partition, so it returns to every block of a
 // file many times. Each block of a compressed source is therefore decompressed once, and kept until the rewrite ends.
 
-import { free } from "../../../base/lib/bytes.ts";
+import { free } from "../../../base/lib/codecs/bytes.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { blockAt, blockCount, plainStart } from "../format/compressed.ts";
 import type { BlockLayout } from "../jobs.ts";

@@ -1,7 +1,7 @@
 // A view of a data directory in which each compressed segment or archive has its plain name, size and bytes. The plain file
 // counts while it exists. It is removed only after the compressed one is durable, so a reader that misses it finds the other.
 
-import { free } from "../../../base/lib/bytes.ts";
+import { free } from "../../../base/lib/codecs/bytes.ts";
 import {
   type BallastPurpose,
   damaged,

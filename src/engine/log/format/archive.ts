@@ -3,8 +3,8 @@
 // They are in entries, so the same code reads archives and segments. An archive contains no other commands,
 // and is not replayed at start. Packs and the records that peers send for a repair have one chunk in each entry.
 
-import { isZero, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { isZero, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { batchBytesAt, isBatch } from "../../../base/model/batches/whole.ts";
 import { putChunk } from "../../../base/model/chunk-codec.ts";
 import { BATCH_FIELD_BYTES, CHUNK_COMMAND_BYTES } from "../../../base/model/command-codec.ts";

@@ -1,9 +1,9 @@
 // The compressed form of a sealed segment or an archive: a table, independent Zstandard frames, and the table again. Each
 // frame is one block of the plain file. The tables are skippable frames, so `zstd -d` restores the plain file.
 
-import { getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
-import { decompressFrame } from "../../../base/lib/zstandard.ts";
+import { getU64, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
+import { decompressFrame } from "../../../base/lib/codecs/zstandard.ts";
 import { damaged } from "../disk.ts";
 import type { BlockLayout, BlockRow } from "../jobs.ts";
 import { COMPRESSED_FORMAT } from "./files.ts";

@@ -1,7 +1,7 @@
 // Reads a damaged segment: finds every intact write, in order, and the damaged places. A write is recognized by its header (frame),
 // which contains the segment's salt and its own position. So a record that looks like an entry is not mistaken for one.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import type { ReadableFiles } from "../disk.ts";
 import {
   type ChainEnd,

@@ -8,8 +8,8 @@
 //
 // `offset-index.ts` has the layout of the file.
 
-import { free, getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { free, getU64, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { FileError, type Files, type ReadableFiles } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { FORMAT_VERSION, fileName } from "./files.ts";

@@ -2,8 +2,8 @@
 // The first two are text with a checksum line; `state` has two slots on two pages.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { decodeText, encodeText, getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { decodeText, encodeText, getU64, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { type Membership, parseMembership } from "../../../base/model/cluster.ts";
 import { isUnreadable, type ReadableFiles } from "../disk.ts";
 import { FORMAT_VERSION } from "./files.ts";

@@ -12,8 +12,8 @@
 // stored sizes, if the file has whole batches: the same bytes as they are stored, u64 for each directory entry and each point
 
 import { InvariantError } from "../../../base/lib/assert.ts";
-import { putU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { LOG_TUNING } from "../tuning.ts";

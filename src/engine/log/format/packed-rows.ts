@@ -1,7 +1,7 @@
 // A table of integers that never changes, in little memory. Each column stores its distance from its smallest value in as
 // few bytes as the largest one needs, so a column of equal values takes none.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 
 /** A table as plain data, which a job can return. */
 export interface PackedRows {

@@ -2,8 +2,8 @@
 // sealed segment, and by `ayder inspect`. It only reports what it finds; the callers decide how to react.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { isZero, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { isZero, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { damaged, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import type { DeriveJob } from "../jobs.ts";

@@ -1,8 +1,8 @@
 // The bytes of a segment: header, write frames, entries. docs/design/format.md describes the whole format. Zero is never a valid
 // first word, so that recovery can distinguish preallocated space from the log (hashicorp/raft-wal has the same rule).
 
-import { align8, getU64, isZero, putU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { align8, getU64, isZero, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { FORMAT_VERSION } from "./files.ts";
 
 /** Position of the first write frame in a segment. The page before it is reserved for the segment header. */

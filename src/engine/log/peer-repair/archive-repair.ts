@@ -2,7 +2,7 @@
 // that a peer still has. The damaged file is no longer used once the manifest lists the new one. A gap is repaired in the same
 // way: its records join those of a neighbouring file.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { batchBytesAt } from "../../../base/model/batches/whole.ts";
 import { clipSlice, recordsIn } from "../../../base/model/holes.ts";

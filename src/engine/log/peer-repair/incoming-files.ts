@@ -2,7 +2,7 @@
 // and the code that builds a complete new set beside the node's own files and then replaces them in one step.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import type { Steps } from "../compression/steps.ts";
 import type { FileError, Files } from "../disk.ts";
 import { compressedName } from "../format/compressed.ts";

@@ -1,7 +1,7 @@
 // Repairs a damaged sealed segment: writes the same entries, fetched from a peer, to a new file. The damaged file is no
 // longer used once the manifest lists the new one.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import type { FileError } from "../disk.ts";
 import { fileName } from "../format/files.ts";
 import {

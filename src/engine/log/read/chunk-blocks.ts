@@ -2,7 +2,7 @@
 // a client that reads it page by page would make the node read and verify the whole chunk for each page. The first read
 // divides the chunk into blocks with their own checksums, and later reads load only the blocks they need.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { RecordCursor, type RecordSlice } from "../../../base/model/record.ts";
 
 /** The first offset and the position of each block of some records. A last element of each array is for their end. */

@@ -1,8 +1,8 @@
 // Scans a part of the log for the record batches of all partitions, for retention, searches by time and packs.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { type Chunk, ChunkCursor } from "../format/chunks.ts";
 import {
   ENTRY_HEADER_BYTES,

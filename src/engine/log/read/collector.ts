@@ -1,7 +1,7 @@
 // Finds the record batches of a read's partitions in log entries that are in memory, and adds them to its result. Bytes that
 // came from the disk are verified first.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { isBatch, plainBytesOf } from "../../../base/model/batches/whole.ts";
 import { recordsIn } from "../../../base/model/holes.ts";

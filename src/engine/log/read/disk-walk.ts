@@ -1,8 +1,8 @@
 // The disk reads of one read. It loads a piece of a segment at a time, and keeps only the pieces that have wanted
 // records. Of a large entry it loads the commands, and then only the wanted record batches.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { ChunkCursor } from "../format/chunks.ts";
 import {
   ENTRY_HEADER_BYTES,

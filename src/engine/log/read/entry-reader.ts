@@ -1,7 +1,7 @@
 // Reads Raft log entries by index, to send them to followers. An entry has the same bytes on every node. Recent entries
 // are in memory; older ones are read from the disk and verified.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { type Disk, isUnreadable } from "../disk.ts";
 import {

@@ -1,7 +1,7 @@
 // Finds out how far retention may raise the start offsets of many partitions. Indexes are enough for whole segments, and for most
 // of the rest. The last part of the log before each new start offset is read once for all partitions together, in steps.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { plainBytesBelow } from "../../../base/model/batches/open.ts";
 import type { RecordSlice } from "../../../base/model/record.ts";
 import type { IndexPoint } from "../format/offset-index.ts";

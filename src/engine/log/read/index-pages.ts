@@ -1,8 +1,8 @@
 // The cache of index pages for all files of a log. A page enters it only with the right checksum. It is read with a blocking
 // call, because a search in an index cannot wait; the kernel has nearly always cached it.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { FileError, type ReadableFiles } from "../disk.ts";
 import { fileName } from "../format/files.ts";
 import { INDEX_PAGE_BYTES, IndexFile } from "../format/index-file.ts";

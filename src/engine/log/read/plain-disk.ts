@@ -1,7 +1,7 @@
 // A view of a disk in which each compressed segment or archive has its plain name and bytes, for the serving thread.
 // Plain files pass through untouched. Tables and decompressed blocks share one cache.
 
-import { free } from "../../../base/lib/bytes.ts";
+import { free } from "../../../base/lib/codecs/bytes.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
 import {
   type Disk,

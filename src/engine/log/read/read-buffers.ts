@@ -1,7 +1,7 @@
 // The memory of disk reads of records. Buffers are reused because new memory would have to be zeroed each time, and only a
 // few reads of clients may hold buffers at once, however many clients read. Reads for a repair come on top.
 
-import { free } from "../../../base/lib/bytes.ts";
+import { free } from "../../../base/lib/codecs/bytes.ts";
 import type { Disk } from "../disk.ts";
 import type { LogTuning } from "../tuning.ts";
 

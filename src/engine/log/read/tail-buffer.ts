@@ -5,7 +5,7 @@
 // write can run between them.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import type { Disk } from "../disk.ts";
 import type { ChainEnd } from "../format/segment.ts";
 

@@ -1,6 +1,6 @@
 // Reads the sources of an archive on the thread of the jobs: lists their chunks, and reads and verifies their records.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { openedBytes } from "../../../base/model/batches/open.ts";
 import { damaged, type ReadableFiles } from "../disk.ts";

@@ -2,8 +2,8 @@
 // window of it in memory, from which the usual jobs write the file. Sources are always read in order, whatever their layout.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { free } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { free } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { type Memory, memoryOf } from "../../../base/model/batches/layout.ts";
 import { openedBytes } from "../../../base/model/batches/open.ts";
 import { RecordCursor } from "../../../base/model/record.ts";

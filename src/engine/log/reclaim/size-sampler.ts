@@ -1,6 +1,6 @@
 // Estimates the compressed size of bytes that pass once, by compressing some of their blocks.
 
-import { compressFrame } from "../../../base/lib/zstandard.ts";
+import { compressFrame } from "../../../base/lib/codecs/zstandard.ts";
 
 /** A sample stands for this part of all bytes before it. So a short stream is measured whole, and 1,000 blocks by about 140. */
 const STRIDE_PART = 1 / 32;

@@ -1,7 +1,7 @@
 // Finds the chunks of a few partitions in a large file by the points of its index, so that the search costs what these
 // partitions have written, and not what all others have.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { damaged } from "../disk.ts";
 import type { SourceWalk } from "../format/archive.ts";
 import {

@@ -1,8 +1,8 @@
 // Tells which cluster a file belongs to. In `quarantine/`, the folder that is named after a cluster has only files of which
 // that cluster has a copy, so a member may drop it for room. Whatever might be the only copy stays outside.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { corrupt } from "../format/damage.ts";
 import { fileName, parseFileName } from "../format/files.ts";

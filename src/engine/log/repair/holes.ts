@@ -1,7 +1,7 @@
 // The second pass of a repair: reads all files, and finds the offsets that the state has and no file can give. Each such hole
 // belongs to a damaged file, which becomes an archive of its intact records and its holes.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { plainBytesBelow, verified } from "../../../base/model/batches/open.ts";
 import { holeSlice } from "../../../base/model/holes.ts";

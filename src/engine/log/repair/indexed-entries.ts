@@ -1,7 +1,7 @@
 // Finds the entries with the records of some topics through the indexes of sealed files, without reading the log between them.
 // It only shortens the way of a salvage: whatever is not as the manifest and the index say is left to a full scan.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { isUnreadable, type ReadableFiles } from "../disk.ts";

@@ -1,6 +1,6 @@
 // Finds the entries of a file that may be damaged anywhere, by their checksums alone.
 
-import { isZero } from "../../../base/lib/bytes.ts";
+import { isZero } from "../../../base/lib/codecs/bytes.ts";
 import type { ReadableFiles } from "../disk.ts";
 import {
   ENTRY_HEADER_BYTES,

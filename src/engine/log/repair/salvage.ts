@@ -14,8 +14,8 @@
 //
 // A sector that the disk cannot read is treated as damaged bytes, so the scan continues behind it.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { DamagedRecords, FatalError, orDamage } from "../../../base/lib/fatal.ts";
 import { verified } from "../../../base/model/batches/open.ts";
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";

@@ -1,6 +1,6 @@
 // Builds the delta of a segment: a file with the segment's last change to each topic, group, key and other state object.
 
-import { ByteWriter, viewOf } from "../../../base/lib/bytes.ts";
+import { ByteWriter, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import {
   COMMAND,
   CommandCursor,

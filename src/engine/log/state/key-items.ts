@@ -1,8 +1,14 @@
 // Collects the last change of each key in one segment, for the segment's file of state changes. There may be a million
 // keys, so their commands are in one buffer, with no object, string or view per key: that garbage would double the memory.
 
-import { AddressTable } from "../../../base/lib/address-table.ts";
-import { ByteWriter, compareBytes, copyBytes, free, viewOf } from "../../../base/lib/bytes.ts";
+import {
+  ByteWriter,
+  compareBytes,
+  copyBytes,
+  free,
+  viewOf,
+} from "../../../base/lib/codecs/bytes.ts";
+import { AddressTable } from "../../../base/lib/collections/address-table.ts";
 import { CommandCursor } from "../../../base/model/command-codec.ts";
 import { type Collector, ITEM_OVERHEAD_BYTES, type KeyKind } from "./ranged-items.ts";
 import type { StateFileWriter } from "./state-file.ts";

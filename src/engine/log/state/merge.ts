@@ -1,6 +1,6 @@
 // Merges a state snapshot (base) and the state deltas after it into a new snapshot.
 
-import { ByteWriter } from "../../../base/lib/bytes.ts";
+import { ByteWriter } from "../../../base/lib/codecs/bytes.ts";
 import {
   COMMAND,
   type CommandCursor,

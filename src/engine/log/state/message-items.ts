@@ -2,7 +2,7 @@
 // messages, so their commands are in one buffer. A message that the queue first saw and also settled in this segment is
 // left out: no older file has it.
 
-import { ByteWriter, free, viewOf } from "../../../base/lib/bytes.ts";
+import { ByteWriter, free, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { COMMAND, CommandCursor, isMessage } from "../../../base/model/command-codec.ts";
 import {
   HELD,

@@ -1,7 +1,7 @@
 // Bounds the memory of one kind of a segment's state changes. If they outgrow their limit, they are written one range of keys
 // at a time, with a further pass over the segment for each.
 
-import { compareBytes } from "../../../base/lib/bytes.ts";
+import { compareBytes } from "../../../base/lib/codecs/bytes.ts";
 import type { CommandCursor } from "../../../base/model/command-codec.ts";
 import type { StateFileWriter } from "./state-file.ts";
 

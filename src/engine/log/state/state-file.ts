@@ -10,8 +10,8 @@
 // Then each section in blocks: length u32 | checksum u32 | items. An item is a command (model/command-codec.ts).
 
 import { assert } from "../../../base/lib/assert.ts";
-import { ByteWriter, copyBytes, getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { ByteWriter, copyBytes, getU64, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import {
   COMMAND,
   COMMAND_HEADER_BYTES,

@@ -9,7 +9,7 @@ import {
   type IncomingFiles,
   type SnapshotManifest,
 } from "../../log/mod.ts";
-import { type ListFragment, parseSnapshotManifest } from "../peer-codec.ts";
+import { type ListFragment, parseSnapshotManifest } from "../peers/peer-codec.ts";
 import { type FragmentHead, listOf, PIECE_BYTES, type TransferOptions } from "./file-transfer.ts";
 import type { Shortage } from "./shortage.ts";
 

@@ -2,8 +2,8 @@
 // side. The receiver (`file-receiver.ts`) asks for everything piece by piece. An interrupted transfer therefore continues
 // where it stopped, and a transfer overloads neither the receiver's disk nor the leader.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
-import type { Logger } from "../../../base/lib/logger.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
+import type { Logger } from "../../../base/lib/runtime/logger.ts";
 import {
   type DiskFile,
   FileError,
@@ -15,7 +15,7 @@ import {
   type SnapshotManifest,
   sentFilesOf,
 } from "../../log/mod.ts";
-import type { ControlMessage } from "../peer-codec.ts";
+import type { ControlMessage } from "../peers/peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 
 /** Size of the pieces in which snapshot files are transferred. Sender and receiver must use the same value. */

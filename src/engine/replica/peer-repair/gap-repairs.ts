@@ -7,10 +7,10 @@
 // A repair only adds records. A gap that cannot be filled safely stays, and is logged: a re-sync could destroy the last copy
 // of another member's gap, or the majority. Each question is asked once. Any failure in the second part discards the archive, so no late reply is taken for another.
 
-import { Complaints } from "../../../base/lib/complaints.ts";
+import { Complaints } from "../../../base/lib/runtime/complaints.ts";
 import type { ArchiveRepair, LiveSegment } from "../../log/mod.ts";
 import { DiskBytes, encodeKept, type FileError, type Gap, hostOf } from "../../log/mod.ts";
-import type { ControlMessage } from "../peer-codec.ts";
+import type { ControlMessage } from "../peers/peer-codec.ts";
 import { answerWaitMs } from "./answer-wait.ts";
 import type { Gaps, KnownGap } from "./gaps.ts";
 import { type RecordRepairOptions, readForRepair } from "./record-repairs.ts";

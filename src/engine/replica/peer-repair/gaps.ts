@@ -5,7 +5,7 @@ import { MissingOffsets } from "../../../base/lib/fatal.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { type Gap, gapsOf, type MissingRecords } from "../../log/mod.ts";
 import type { Consensus } from "../consensus.ts";
-import type { PartitionOffsets } from "../partition-offsets.ts";
+import type { PartitionOffsets } from "../entries/partition-offsets.ts";
 
 /** A gap, and the members that have said that they lack it too. */
 export interface KnownGap extends Gap {

@@ -4,15 +4,15 @@
 import type { IncomingFiles, PlainDisk } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
-import type { Intake } from "../intake.ts";
-import type { PartitionOffsets } from "../partition-offsets.ts";
+import type { PartitionOffsets } from "../entries/partition-offsets.ts";
+import type { Intake } from "../peers/intake.ts";
 import {
   type ControlMessage,
   encodeEntriesHead,
   encodeFragmentHead,
   encodeRecordsHead,
   type PeerMessage,
-} from "../peer-codec.ts";
+} from "../peers/peer-codec.ts";
 import { FileReceiver } from "./file-receiver.ts";
 import { FileSender, type TransferOptions } from "./file-transfer.ts";
 import { GapRepairs } from "./gap-repairs.ts";

@@ -3,7 +3,7 @@
 // cover every live offset. The log's chain of checksums does not cover them any more.
 
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
-import type { Logger } from "../../../base/lib/logger.ts";
+import type { Logger } from "../../../base/lib/runtime/logger.ts";
 import {
   type ArchiveRepair,
   encodeKept,
@@ -15,8 +15,8 @@ import {
   type StoredSlice,
   stretchesOf,
 } from "../../log/mod.ts";
-import type { PartitionOffsets } from "../partition-offsets.ts";
-import type { ControlMessage } from "../peer-codec.ts";
+import type { PartitionOffsets } from "../entries/partition-offsets.ts";
+import type { ControlMessage } from "../peers/peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 import { AnswerWait } from "./answer-wait.ts";
 import type { TombstoneGuard } from "./tombstone-guard.ts";

@@ -2,10 +2,10 @@
 // only reads of the damaged segment are refused. The entries of the peer must continue the chain of checksums and end with the
 // same checksum as the damaged segment, so that wrong data is never accepted.
 
-import type { Logger } from "../../../base/lib/logger.ts";
+import type { Logger } from "../../../base/lib/runtime/logger.ts";
 import { DiskBytes, type LiveSegment, type SegmentLog, type SegmentRepair } from "../../log/mod.ts";
-import type { Intake } from "../intake.ts";
-import type { ControlMessage } from "../peer-codec.ts";
+import type { Intake } from "../peers/intake.ts";
+import type { ControlMessage } from "../peers/peer-codec.ts";
 import type { ReplicaTuning } from "../tuning.ts";
 import { AnswerWait } from "./answer-wait.ts";
 import type { RecordRepairs } from "./record-repairs.ts";

@@ -4,7 +4,7 @@
 import { canDropLog, DiskBytes, type Files, type SnapshotManifest } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
-import type { Outlook } from "../peer-codec.ts";
+import type { Outlook } from "../peers/peer-codec.ts";
 
 /** The disk space that one follower lacks. */
 export class Shortage {

@@ -6,7 +6,7 @@
 
 import { agreedEndOf } from "../../../base/model/compaction-marks.ts";
 import { gapsOf, type SegmentLog } from "../../log/mod.ts";
-import type { PartitionOffsets } from "../partition-offsets.ts";
+import type { PartitionOffsets } from "../entries/partition-offsets.ts";
 
 /** What a node that asks for records says about its files of that partition. */
 export interface Cleanness {

@@ -1,7 +1,7 @@
 // Reads Avro object container files. Each record of the topic is such a file: a header with the writer's schema, then
 // blocks of objects.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import type { AvroRead } from "./avro-read.ts";
 import { Tap } from "./avro-tap.ts";
 import { DecodeError } from "./decoder.ts";

@@ -1,7 +1,7 @@
 // Parses Avro schemas (specification 1.12): types with full names, aliases, defaults and logical types. References by name
 // are resolved. The nesting and the size of a schema are limited.
 
-import { jsonErrorAt, parseJson } from "../../../base/lib/json.ts";
+import { jsonErrorAt, parseJson } from "../../../base/lib/json/json.ts";
 import type { Value } from "../compare.ts";
 import type { Logical, Primitive } from "./avro-logical.ts";
 import { connectLogical } from "./conventions.ts";

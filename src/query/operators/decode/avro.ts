@@ -1,6 +1,6 @@
 // Decodes Avro records in five encodings and resolves them to the reader's schema. Only values that are objects are accepted.
 
-import { parseJson } from "../../../base/lib/json.ts";
+import { parseJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Fields, Value } from "../compare.ts";

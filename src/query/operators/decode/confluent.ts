@@ -1,7 +1,7 @@
 // Confluent's wire format of records: a zero byte, the schema registry id of the writer's schema as four big-endian bytes,
 // and then the payload.
 
-import { FRAME_BYTES } from "../../../base/lib/framing.ts";
+import { FRAME_BYTES } from "../../../base/lib/codecs/framing.ts";
 import type { Value } from "../compare.ts";
 import { Tap } from "./avro-tap.ts";
 import { type DeclaredFields, DecodeError } from "./decoder.ts";

@@ -1,6 +1,6 @@
 // What other programs mean by their own type names, where the plain reading of a value would be a wrong number or time.
 
-import { Decimal } from "../../../base/lib/decimal.ts";
+import { Decimal } from "../../../base/lib/text/decimal.ts";
 import type { Fields } from "../compare.ts";
 import { isFields } from "../path.ts";
 import type { Logical, Primitive } from "./avro-logical.ts";

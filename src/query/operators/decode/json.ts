@@ -1,7 +1,7 @@
 // Decodes JSON records: each must be one object.
 
-import { isFramed } from "../../../base/lib/framing.ts";
-import { parseExactJson } from "../../../base/lib/json.ts";
+import { isFramed } from "../../../base/lib/codecs/framing.ts";
+import { parseExactJson } from "../../../base/lib/json/json.ts";
 import type { Fields } from "../compare.ts";
 import { unframe } from "./confluent.ts";
 import { DecodeError, type Decoder } from "./decoder.ts";

@@ -1,6 +1,6 @@
 // Creates the record decoder for a query. Parsed schemas are cached by their text (LRU).
 
-import { type Json, writeJson } from "../../../base/lib/json.ts";
+import { type Json, writeJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalid } from "../path.ts";

@@ -7,7 +7,7 @@ import {
   type JsonValue,
   ScalarType,
 } from "@bufbuild/protobuf";
-import { type Json, parseJson } from "../../../base/lib/json.ts";
+import { type Json, parseJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Fields } from "../compare.ts";

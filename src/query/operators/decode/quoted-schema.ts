@@ -1,7 +1,7 @@
 // Accepts schemas that were quoted as JSON once too often. This happens in shell scripts that insert a schema, which is
 // already JSON text, into a JSON body.
 
-import { withLineFeeds } from "../../../base/lib/user-text.ts";
+import { withLineFeeds } from "../../../base/lib/text/user-text.ts";
 
 /**
  * Parses a schema as it is or, if that fails, after removing one level of JSON quoting.

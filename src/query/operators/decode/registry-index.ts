@@ -1,7 +1,7 @@
 // Finds schemas in the topic of a schema registry, as Confluent's, Karapace and Redpanda's write it. It keeps only where each
 // schema lies, so a large registry takes little memory.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 
 /** Where a record lies in the registry's topic. */
 export interface SchemaLocation {

@@ -1,7 +1,7 @@
 // Compiles the schemas of a registry, with those that they refer to, when the first record needs them.
 
 import * as v from "valibot";
-import { parseExactJson } from "../../../base/lib/json.ts";
+import { parseExactJson } from "../../../base/lib/json/json.ts";
 import type { Value } from "../compare.ts";
 import { registeredAvro } from "./avro.ts";
 import { SchemaError } from "./avro-schema.ts";

@@ -1,6 +1,6 @@
 // Decodes the keys and values of a topic by the schemas that their ids name in a registry.
 
-import { isFramed } from "../../../base/lib/framing.ts";
+import { isFramed } from "../../../base/lib/codecs/framing.ts";
 import type { Value } from "../compare.ts";
 import { idOf, type PayloadReader } from "./confluent.ts";
 import { contextNamed, contextOf, namesOf, type Version } from "./registry-index.ts";

@@ -1,7 +1,7 @@
 // Decompresses the Snappy blocks of Avro files.
 
-import { unpackSnappyBlock } from "../../../base/lib/snappy.ts";
-import { type UnpackErrors, Unpacked } from "../../../base/lib/unpacked.ts";
+import { unpackSnappyBlock } from "../../../base/lib/codecs/snappy.ts";
+import { type UnpackErrors, Unpacked } from "../../../base/lib/codecs/unpacked.ts";
 import { DecodeError } from "./decoder.ts";
 
 const ERRORS: UnpackErrors = {

@@ -1,6 +1,6 @@
 // Sends the text of a query's reply from the query process to the node in chunks. The last chunk goes with the query's final message.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import type { Coverage } from "../messages.ts";
 import type { NodeChannel } from "./node-channel.ts";
 

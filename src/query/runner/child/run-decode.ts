@@ -1,8 +1,8 @@
 // Decodes given keys and values by the schemas of the registry.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
-import { writeJson } from "../../../base/lib/json.ts";
-import { searchFor } from "../../../base/lib/text-search.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
+import { writeJson } from "../../../base/lib/json/json.ts";
+import { searchFor } from "../../../base/lib/text/text-search.ts";
 import type { RegistryDecoder } from "../../operators/mod.ts";
 import type { DecodedPart, DecodeRequest, EncodedRecord } from "../decode-request.ts";
 import type { NodeChannel } from "./node-channel.ts";

@@ -2,7 +2,7 @@
 
 import { fullGC, heapSize } from "bun:jsc";
 import { limits } from "../../../base/config/mod.ts";
-import { writeJson } from "../../../base/lib/json.ts";
+import { writeJson } from "../../../base/lib/json/json.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import {
   compileJoin,

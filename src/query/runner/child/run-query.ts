@@ -1,7 +1,7 @@
 // Runs a query: filters, groups, aggregates and projects the records of a topic.
 
 import { limits } from "../../../base/config/mod.ts";
-import { writeJson } from "../../../base/lib/json.ts";
+import { writeJson } from "../../../base/lib/json/json.ts";
 import { compileQuery, QueryRun, type StreamRecord, type Value } from "../../operators/mod.ts";
 import type { StreamRequest, StreamSource } from "../stream-request.ts";
 import type { NodeChannel } from "./node-channel.ts";

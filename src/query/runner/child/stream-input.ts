@@ -1,7 +1,7 @@
 // Reads the input records of a query or of one side of a join, and collects the statistics about them for the reply.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
-import { type Json, parseExactJson, writeJson } from "../../../base/lib/json.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
+import { type Json, parseExactJson, writeJson } from "../../../base/lib/json/json.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { Fields, JoinInput, StreamRecord } from "../../operators/mod.ts";
 import type { Decoding } from "../sql-request.ts";

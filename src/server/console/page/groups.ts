@@ -1,6 +1,6 @@
 // Loads the groups and queues that exist. Every view asks in this way, so that all of them show the same ones.
 
-import type { Call } from "../../../client/client/mod.ts";
+import type { Call } from "../../../client/mod.ts";
 import { askAll, type Query, queryOf } from "./node.ts";
 import type { GroupLag } from "./replies.ts";
 

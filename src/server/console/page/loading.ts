@@ -1,7 +1,7 @@
 // Loads what a view shows, and keeps it up to date while the page is visible.
 
 import { useEffect, useState } from "preact/hooks";
-import type { Call } from "../../../client/client/mod.ts";
+import type { Call } from "../../../client/mod.ts";
 import { ask, type Fields } from "./node.ts";
 
 const REFRESH_MS = 2000;

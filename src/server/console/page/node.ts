@@ -1,6 +1,6 @@
 // The console's calls to its node, through the client library, and the same calls as `curl` commands.
 
-import { Ayder, AyderError, type Call } from "../../../client/client/mod.ts";
+import { Ayder, AyderError, type Call } from "../../../client/mod.ts";
 import { parseExactly } from "./exact-json.ts";
 import { ROOT } from "./root.ts";
 

@@ -1,6 +1,6 @@
 // Gives each write an idempotency key, which stays the same when the user repeats the write after a lost reply.
 
-import { AyderError, type Call } from "../../../client/client/mod.ts";
+import { AyderError, type Call } from "../../../client/mod.ts";
 
 /** The header with the key. Routes whose repetition does no harm ignore it. */
 export const KEY_HEADER = "idempotency-key";

@@ -1,6 +1,6 @@
 // Says the node's refusal of a parameter in the words and units of a form.
 
-import { AyderError } from "../../../client/client/mod.ts";
+import { AyderError } from "../../../client/mod.ts";
 import { inWords } from "./format.ts";
 import { wordsOf } from "./node.ts";
 

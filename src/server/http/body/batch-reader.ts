@@ -2,12 +2,12 @@
 // it agrees with `JSON.parse`. Invalid JSON refuses the whole body. A mistake within a record refuses only that record.
 
 import { limits } from "../../../base/config/mod.ts";
-import { decodeLatin1, decodeText, sameBytes } from "../../../base/lib/bytes.ts";
-import { relieveMemory } from "../../../base/lib/collector.ts";
-import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";
+import { decodeLatin1, decodeText, sameBytes } from "../../../base/lib/codecs/bytes.ts";
+import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json/json-scanner.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { otherUnitRule } from "../../../base/lib/time-number.ts";
-import { timeInText } from "../../../base/lib/time-text.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
+import { otherUnitRule } from "../../../base/lib/text/time-number.ts";
+import { timeInText } from "../../../base/lib/text/time-text.ts";
 import { BATCH_RECORDS_MAX, type BatchRecord } from "../../../base/model/batch.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { type Header, parseHeaderList } from "../../../base/model/header-list.ts";

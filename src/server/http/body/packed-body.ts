@@ -11,8 +11,8 @@ import {
   inflateSync,
   zstdDecompressSync,
 } from "node:zlib";
+import { isWholeZstandard } from "../../../base/lib/codecs/zstandard.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { isWholeZstandard } from "../../../base/lib/zstandard.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 
 /** The supported values of `Content-Encoding`. */

@@ -3,8 +3,8 @@
 // chunk by chunk: a length that is only declared takes no memory from other requests.
 
 import { limits } from "../../../base/config/mod.ts";
-import { relieveMemory } from "../../../base/lib/collector.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Account, Admission, Alarms, MemoryGate } from "../../serving/mod.ts";
 import { LARGE_BYTES, tooLarge } from "../../serving/mod.ts";

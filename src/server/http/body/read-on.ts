@@ -3,7 +3,7 @@
 // would look like a broken connection. The bytes are discarded at once.
 
 import { limits } from "../../../base/config/mod.ts";
-import { relieveMemory } from "../../../base/lib/collector.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
 import type { Alarms } from "../../serving/mod.ts";
 import { declaredLength } from "./read-body.ts";
 

@@ -2,8 +2,8 @@
 
 import type { InferOutput, ObjectSchema } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { encodeText } from "../../../base/lib/bytes.ts";
-import { type Json, writeJson } from "../../../base/lib/json.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { type Json, writeJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { headerBytes, parseHeaderList, textHeader } from "../../../base/model/header-list.ts";

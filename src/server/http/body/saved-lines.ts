@@ -2,8 +2,7 @@
 // body costs one UTF-8 validation and an inspection of its first line.
 
 import { isUtf8 } from "node:buffer";
-import { OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";
-import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json/json-scanner.ts";
 import {
   asJsonLines,
   firstLine,
@@ -12,8 +11,9 @@ import {
   looksPretty,
   mayNeedJoining,
   trimmed,
-} from "../../../base/lib/saved-json.ts";
-import { asUtf8, startOf } from "../../../base/lib/user-text.ts";
+} from "../../../base/lib/json/saved-json.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { asUtf8, startOf } from "../../../base/lib/text/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 
 const [NEWLINE, RETURN, DASH] = [10, 13, 45];

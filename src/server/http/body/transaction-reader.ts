@@ -2,13 +2,18 @@
 // parse in one turn. So all but short strings are cut out of the body and parsed one by one, with pauses for other work.
 
 import type { InferOutput } from "valibot";
-import { JSON_DEPTH_MAX, type Json, parseExactJson, writeJson } from "../../../base/lib/json.ts";
+import {
+  JSON_DEPTH_MAX,
+  type Json,
+  parseExactJson,
+  writeJson,
+} from "../../../base/lib/json/json.ts";
 import {
   type JsonShape,
   type MeasuredJson,
   measureJson,
   parsedBytes,
-} from "../../../base/lib/json-shape.ts";
+} from "../../../base/lib/json/json-shape.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { TRANSACTION_PARTS_MAX } from "../../../base/model/transaction.ts";

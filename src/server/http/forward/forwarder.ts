@@ -8,9 +8,9 @@
 //   or a former leader falls silent
 
 import { type Config, limits } from "../../../base/config/mod.ts";
-import { Complaints } from "../../../base/lib/complaints.ts";
-import type { Logger } from "../../../base/lib/logger.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { Complaints } from "../../../base/lib/runtime/complaints.ts";
+import type { Logger } from "../../../base/lib/runtime/logger.ts";
 import type { HttpWay } from "../../../base/model/cluster.ts";
 import { type ErrorCode, type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";

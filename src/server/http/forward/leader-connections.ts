@@ -15,7 +15,7 @@ import {
 } from "node:tls";
 import type { Socket } from "bun";
 import { readPem } from "../../../base/config/mod.ts";
-import { Http1Reply } from "../../../base/lib/http1-reply.ts";
+import { Http1Reply } from "../../../base/lib/codecs/http1-reply.ts";
 import type { HttpWay } from "../../../base/model/cluster.ts";
 import { LeaderExchange, type LeaderRequest, type Line } from "./leader-exchange.ts";
 

@@ -2,8 +2,8 @@
 
 import { createHash } from "node:crypto";
 import { type Hook, limits } from "../../../base/config/mod.ts";
-import { encodeText } from "../../../base/lib/bytes.ts";
-import { measureJson, parsedBytes } from "../../../base/lib/json-shape.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { measureJson, parsedBytes } from "../../../base/lib/json/json-shape.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { encodeHeaders } from "../../../base/model/record.ts";

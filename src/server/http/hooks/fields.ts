@@ -1,8 +1,8 @@
 // Finds values in the body of a webhook.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
-import { parseJson } from "../../../base/lib/json.ts";
-import { asUtf8, startOf } from "../../../base/lib/user-text.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
+import { parseJson } from "../../../base/lib/json/json.ts";
+import { asUtf8, startOf } from "../../../base/lib/text/user-text.ts";
 import { formFields, jsonMembers, multipartFields } from "./scan.ts";
 
 const SHORT_BYTES_MAX = 1024;

@@ -1,7 +1,7 @@
 // Finds the top-level fields of a body without parsing their values. Anyone can send that body, so each function makes
 // one pass, allocates only per field, and stops after `FIELDS_MAX` fields.
 
-import { decodeLatin1 } from "../../../base/lib/bytes.ts";
+import { decodeLatin1 } from "../../../base/lib/codecs/bytes.ts";
 
 /** The most fields that are read of a body. */
 export const FIELDS_MAX = 1000;

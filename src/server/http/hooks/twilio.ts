@@ -3,7 +3,7 @@
 
 import { createHash } from "node:crypto";
 import { parse, stringify } from "node:querystring";
-import { decodeLatin1, encodeText } from "../../../base/lib/bytes.ts";
+import { decodeLatin1, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { queryUrlOf } from "../query-url.ts";
 import { FIELDS_MAX } from "./scan.ts";
 

@@ -3,8 +3,8 @@
 // Nothing is decompressed here. Every thread that accepts connections has a verifier.
 
 import { type Config, type Hook, limits } from "../../../base/config/mod.ts";
-import { relieveMemory } from "../../../base/lib/collector.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { type HookFault, tooLarge } from "../../serving/mod.ts";
 import { packingOf } from "../body/packed-body.ts";

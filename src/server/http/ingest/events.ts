@@ -8,7 +8,7 @@
 // A value counts only if nothing but a comma or another object follows it in its last line. Otherwise its first line is
 // text, and the search goes on with the next line. Time is linear, and memory does not depend on the number of events.
 
-import { COMMA, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "../../../base/lib/json-scanner.ts";
+import { COMMA, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "../../../base/lib/json/json-scanner.ts";
 import { isSpace, JsonExtent } from "./json-extent.ts";
 
 const [NEWLINE, RETURN, END_OF_FILE] = [10, 13, 26];

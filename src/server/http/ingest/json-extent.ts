@@ -2,7 +2,7 @@
 // cannot swallow the next one. Within an object the rest is not checked: `NaN`, an unknown escape or invalid UTF-8 in one
 // event must not keep a batch from being split.
 
-import { sameBytes, viewOf } from "../../../base/lib/bytes.ts";
+import { sameBytes, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import {
   BACKSLASH,
   COMMA,
@@ -10,7 +10,7 @@ import {
   OPEN_OBJECT,
   QUOTE,
   TO_CLOSE,
-} from "../../../base/lib/json-scanner.ts";
+} from "../../../base/lib/json/json-scanner.ts";
 
 const [NEWLINE, PLUS, MINUS, POINT, ZERO, COLON, LETTER_E] = [10, 43, 45, 46, 48, 58, 101];
 

@@ -9,7 +9,7 @@ import {
   OPEN_OBJECT,
   QUOTE,
   TO_CLOSE,
-} from "../../../base/lib/json-scanner.ts";
+} from "../../../base/lib/json/json-scanner.ts";
 import { type Event, type Events, newEvent, placed } from "./events.ts";
 import { JsonExtent } from "./json-extent.ts";
 

@@ -2,8 +2,8 @@
 // collects every framed record as a candidate.
 
 import { limits } from "../../../base/config/mod.ts";
-import { decodeText } from "../../../base/lib/bytes.ts";
-import { isFramed } from "../../../base/lib/framing.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
+import { isFramed } from "../../../base/lib/codecs/framing.ts";
 import { type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { originTopicAt } from "../../../base/model/origin-topic.ts";

@@ -1,6 +1,6 @@
 // Opens the topics of a join at its cursor, and refuses a cursor that does not fit the request or the topics.
 
-import { type Json, writeExactJson } from "../../../base/lib/json.ts";
+import { type Json, writeExactJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { JoinSpec } from "../../../query/operators/mod.ts";

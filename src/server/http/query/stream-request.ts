@@ -1,6 +1,6 @@
 // Builds the requests of queries and joins for the processes that run them.
 
-import { type Json, writeExactJson } from "../../../base/lib/json.ts";
+import { type Json, writeExactJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { ReplyForm, StreamDetails } from "../../../query/runner/mod.ts";

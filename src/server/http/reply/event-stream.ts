@@ -1,6 +1,6 @@
 // The parts of Server-Sent Events that tails and watches share: positions to resume at, ends, and refusals that pass.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { succeed } from "../../../base/lib/result.ts";
 import type { Outcome } from "../route.ts";
 import { StreamEnd } from "./live-stream.ts";

@@ -1,7 +1,7 @@
 // Describes consumer groups for HTTP replies: their committed offsets, and their lag in records and in time.
 
 import { limits } from "../../../base/config/mod.ts";
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import { localTimeAt, Overtaken, outcomeOf, PinnedTopic } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";

@@ -2,7 +2,7 @@
 // record.
 
 import { isUtf8 } from "node:buffer";
-import { relieveMemory } from "../../../base/lib/collector.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
 import { headerReplyBytesOf, writeHeaderMembers } from "../../../base/model/header-list.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 

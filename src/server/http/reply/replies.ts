@@ -1,6 +1,6 @@
 // Builds the HTTP replies to writes. Frequent replies use string templates instead of serializing an object.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import type { BatchResult } from "../../../base/model/batch.ts";
 import { DUPLICATE, isRepeat, NO_ENTRY, SYNCED } from "../../../base/model/produce.ts";
 import type { Transaction, TransactionOutcome } from "../../../base/model/transaction.ts";

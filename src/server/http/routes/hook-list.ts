@@ -3,7 +3,7 @@
 
 import type { InferOutput } from "valibot";
 import { type Hook, limits } from "../../../base/config/mod.ts";
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { headerListOf, someHeaderValue } from "../../../base/model/header-list.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";

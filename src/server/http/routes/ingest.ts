@@ -2,7 +2,7 @@
 // batch after most statuses, so it refuses a request for good only if no retry can succeed.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { startOf } from "../../../base/lib/user-text.ts";
+import { startOf } from "../../../base/lib/text/user-text.ts";
 import { type ErrorCode, type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { noSuchPartition } from "../../../engine/topics/mod.ts";

@@ -1,6 +1,6 @@
 // The HTTP route for bulk deletion from the key-value store. Keys are deleted in pages, and each page is one log entry.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { TRANSACTION_PARTS_MAX, type TransactionOutcome } from "../../../base/model/transaction.ts";

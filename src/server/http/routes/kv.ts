@@ -1,6 +1,6 @@
 // Routes of the key-value store.
 
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";

@@ -2,10 +2,10 @@
 
 import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { decodeText, sameBytes } from "../../../base/lib/bytes.ts";
+import { decodeText, sameBytes } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { searchFor } from "../../../base/lib/text-search.ts";
-import { resolveTime } from "../../../base/lib/time-text.ts";
+import { searchFor } from "../../../base/lib/text/text-search.ts";
+import { resolveTime } from "../../../base/lib/text/time-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import {
   headerMembersOf,

@@ -1,6 +1,6 @@
 // The routes that Prometheus scrapes.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { guarded } from "../guarded.ts";
 import { ChunkedReply } from "../reply/chunked-reply.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";

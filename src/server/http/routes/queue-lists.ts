@@ -1,7 +1,7 @@
 // The HTTP routes that list work queues, and the jobs of one.
 
 import { limits } from "../../../base/config/mod.ts";
-import { decodeText } from "../../../base/lib/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { isText, listedHeaders } from "../../../base/model/header-list.ts";

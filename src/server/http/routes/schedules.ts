@@ -1,8 +1,8 @@
 // The HTTP routes of schedules and timers. A change is a transaction with one part.
 
 import type { InferOutput } from "valibot";
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
-import { parseExactJson } from "../../../base/lib/json.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { parseExactJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { DUPLICATE } from "../../../base/model/produce.ts";

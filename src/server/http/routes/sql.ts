@@ -1,7 +1,7 @@
 // The HTTP route for SQL statements over topics. A child process runs each statement; the node finds the topics that it reads.
 
 import { limits } from "../../../base/config/mod.ts";
-import { parseJson } from "../../../base/lib/json.ts";
+import { parseJson } from "../../../base/lib/json/json.ts";
 import { succeed } from "../../../base/lib/result.ts";
 import { guarded } from "../guarded.ts";
 import { answerByProcess, formOf, type ProcessWork } from "../query/process-reply.ts";

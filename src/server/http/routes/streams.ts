@@ -2,7 +2,7 @@
 
 import type { GenericSchema } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { parseExactJson } from "../../../base/lib/json.ts";
+import { parseExactJson } from "../../../base/lib/json/json.ts";
 import type { Result } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { guarded } from "../guarded.ts";

@@ -1,9 +1,9 @@
 // Turns the bytes of a JSON body into a value, and says why when that fails.
 
-import { relieveMemory } from "../../../base/lib/collector.ts";
-import type { JsonShape } from "../../../base/lib/json-shape.ts";
+import type { JsonShape } from "../../../base/lib/json/json-shape.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { asUtf8, encodingNamed, UNICODE } from "../../../base/lib/user-text.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
+import { asUtf8, encodingNamed, UNICODE } from "../../../base/lib/text/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 
 /** How much of a body or a parser's message a reply shows. */

@@ -1,7 +1,7 @@
 // Checks parameters and bodies of requests against schemas, and builds the error message when they do not fit.
 
 import * as v from "valibot";
-import { measureJson } from "../../../base/lib/json-shape.ts";
+import { measureJson } from "../../../base/lib/json/json-shape.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { cutText, invalidParameter } from "../../../base/model/invalid-parameter.ts";

@@ -3,13 +3,13 @@
 
 import type { GenericSchema } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { JSON_DEPTH_MAX } from "../../../base/lib/json.ts";
+import { JSON_DEPTH_MAX } from "../../../base/lib/json/json.ts";
 import {
   excessOf,
   type JsonShape,
   measureJson,
   parsedBytes,
-} from "../../../base/lib/json-shape.ts";
+} from "../../../base/lib/json/json-shape.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { DecodeRecordsBody } from "./decode.ts";
 import { TransactionBody } from "./keys.ts";

@@ -5,7 +5,7 @@ import { isUtf8 } from "node:buffer";
 import { isIPv6 } from "node:net";
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { flagIn, wordIn } from "../../../base/lib/words.ts";
+import { flagIn, wordIn } from "../../../base/lib/text/words.ts";
 import { isLabel, isName, LABEL_RULE, NAME_RULE } from "../../../engine/topics/mod.ts";
 
 /** The description of a URL parameter in the OpenAPI document. */

@@ -2,7 +2,7 @@
 
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { nearestOf } from "../../../base/lib/nearest.ts";
+import { nearestOf } from "../../../base/lib/text/nearest.ts";
 import { FIELDS_MAX } from "../../../query/operators/mod.ts";
 import { ContextName } from "./decode.ts";
 import {

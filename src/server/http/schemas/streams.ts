@@ -2,7 +2,7 @@
 
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { TIME_UNITS } from "../../../base/lib/time-number.ts";
+import { TIME_UNITS } from "../../../base/lib/text/time-number.ts";
 import {
   CONDITIONS_MAX,
   type Condition,

@@ -2,13 +2,13 @@
 // stored records can have any, and clients and commands copy them.
 
 import * as v from "valibot";
-import { otherUnitRule } from "../../../base/lib/time-number.ts";
+import { otherUnitRule } from "../../../base/lib/text/time-number.ts";
 import {
   PAST_TIME_RULE,
   type PastTime,
   pastTimeIn,
   timeInText,
-} from "../../../base/lib/time-text.ts";
+} from "../../../base/lib/text/time-text.ts";
 import { EVENT_TIME_MS_MAX, isNoEventTime } from "../../../base/model/record.ts";
 import { integerInBody, type Parameter, parsed } from "./parameters.ts";
 

@@ -2,9 +2,9 @@
 // same as no filter at all. Valibot also accepts an array in place of an object.
 
 import type { GenericSchema } from "valibot";
-import { decodeText } from "../../../base/lib/bytes.ts";
-import type { MemberVisitor } from "../../../base/lib/json-shape.ts";
-import { nearOf } from "../../../base/lib/nearest.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
+import type { MemberVisitor } from "../../../base/lib/json/json-shape.ts";
+import { nearOf } from "../../../base/lib/text/nearest.ts";
 
 /** Unknown member names are cut to this length: finding a similar name to suggest takes time per character. */
 const NAME_CHARS_MAX = 64;

@@ -1,7 +1,7 @@
 // Finds the parameters of a URL that a route's schemas do not have. A change refuses them: one that was ignored could be
 // its condition, its expiry or its filter. A read only warns of a near miss.
 
-import { nearOf } from "../../../base/lib/nearest.ts";
+import { nearOf } from "../../../base/lib/text/nearest.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { cutText, invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { RouteDoc } from "../route.ts";

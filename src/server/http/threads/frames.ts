@@ -1,8 +1,8 @@
 // Defines the binary messages (frames) between an HTTP thread and the main thread, which owns the log, and the memory that all threads share.
 
 import { limits } from "../../../base/config/mod.ts";
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
-import type { QueueWriter } from "../../../base/lib/shared-queue.ts";
+import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
+import type { QueueWriter } from "../../../base/lib/runtime/shared-queue.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import type { Ack, ProduceRequest } from "../../../base/model/produce.ts";
 import { packTraits, unpackTraits } from "../../../base/model/record.ts";

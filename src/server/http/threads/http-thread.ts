@@ -20,10 +20,14 @@ import {
   holdersOf,
   limits,
 } from "../../../base/config/mod.ts";
-import { relieveMemory } from "../../../base/lib/collector.ts";
-import type { Logger } from "../../../base/lib/logger.ts";
-import { LoopTrace } from "../../../base/lib/loop-trace.ts";
-import { QueueReader, QueueWriter, type TakeFrame } from "../../../base/lib/shared-queue.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
+import type { Logger } from "../../../base/lib/runtime/logger.ts";
+import { LoopTrace } from "../../../base/lib/runtime/loop-trace.ts";
+import {
+  QueueReader,
+  QueueWriter,
+  type TakeFrame,
+} from "../../../base/lib/runtime/shared-queue.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { Shares } from "../../../base/model/shares.ts";
 import {

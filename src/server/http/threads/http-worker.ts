@@ -2,7 +2,7 @@
 
 import { assertNever } from "../../../base/lib/assert.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { createLogger, inFormat } from "../../../base/lib/logger.ts";
+import { createLogger, inFormat } from "../../../base/lib/runtime/logger.ts";
 import { HttpThread } from "./http-thread.ts";
 import type { FromHttpThread, ToHttpThread } from "./thread-messages.ts";
 

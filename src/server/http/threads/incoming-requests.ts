@@ -2,7 +2,7 @@
 // node without HTTP threads. It also runs the operations that the HTTP thread has checked.
 
 import { fail } from "../../../base/lib/result.ts";
-import type { QueueWriter } from "../../../base/lib/shared-queue.ts";
+import type { QueueWriter } from "../../../base/lib/runtime/shared-queue.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { ClientSignal } from "../../serving/mod.ts";
 import { confirmedRefusal, failed, revealsState } from "../failures.ts";

@@ -7,7 +7,7 @@
 import type { Config } from "../../../base/config/mod.ts";
 import { assert } from "../../../base/lib/assert.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
-import type { QueueWriter } from "../../../base/lib/shared-queue.ts";
+import type { QueueWriter } from "../../../base/lib/runtime/shared-queue.ts";
 import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
 import { type Account, type Authority, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { accountOf, grantOf, verifying } from "../access.ts";

@@ -3,7 +3,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { fail } from "../../../base/lib/result.ts";
-import type { QueueWriter } from "../../../base/lib/shared-queue.ts";
+import type { QueueWriter } from "../../../base/lib/runtime/shared-queue.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import type { ProduceRequest } from "../../../base/model/produce.ts";

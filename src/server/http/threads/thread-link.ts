@@ -8,7 +8,7 @@ import {
   QueueWriter,
   queueMemory,
   type TakeFrame,
-} from "../../../base/lib/shared-queue.ts";
+} from "../../../base/lib/runtime/shared-queue.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import {

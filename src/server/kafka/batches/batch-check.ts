@@ -1,6 +1,6 @@
 // Checks a record batch of a producer, and measures what its records take in the log's encoding (`model/record.ts`).
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { AT, ATTRIBUTE, MAGIC, type Memory } from "../../../base/model/batches/layout.ts";
 import { RECORD_HEADERS_MAX, tooManyHeaders } from "../../../base/model/header-list.ts";
 import { EVENT_TIME_BYTES, EVENT_TIME_MS_MAX, varintSize } from "../../../base/model/record.ts";

@@ -1,7 +1,7 @@
 // Compresses to LZ4 frames and to snappy-java's stream format, as Kafka's brokers write them. Both are rows of independent
 // blocks of literals and repetitions, so one search serves both.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
+import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { copy, type Memory } from "../../../base/model/batches/layout.ts";
 import { putVarint } from "../../../base/model/record.ts";
 import type { Pace } from "../steps.ts";

@@ -2,7 +2,7 @@
 
 import { promisify } from "node:util";
 import { gzip, gzipSync } from "node:zlib";
-import { free, viewOf } from "../../../base/lib/bytes.ts";
+import { free, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { AT, ATTRIBUTE, memoryOf } from "../../../base/model/batches/layout.ts";
 import { CODEC } from "../../../base/model/record.ts";
 import { Pace } from "../steps.ts";

@@ -1,6 +1,6 @@
 // The refusals of batches.
 
-import type { UnpackErrors } from "../../../base/lib/unpacked.ts";
+import type { UnpackErrors } from "../../../base/lib/codecs/unpacked.ts";
 import { CODE } from "../codes.ts";
 
 /** Thrown for a batch that is not stored. The connection stays open. */

@@ -2,11 +2,11 @@
 
 import { promisify } from "node:util";
 import { gunzip, gunzipSync, zstdDecompress, zstdDecompressSync } from "node:zlib";
-import { relieveMemory } from "../../../base/lib/collector.ts";
-import { unpackLz4 } from "../../../base/lib/lz4.ts";
-import { unpackSnappy } from "../../../base/lib/snappy.ts";
-import { Unpacked } from "../../../base/lib/unpacked.ts";
-import { isWholeZstandard } from "../../../base/lib/zstandard.ts";
+import { unpackLz4 } from "../../../base/lib/codecs/lz4.ts";
+import { unpackSnappy } from "../../../base/lib/codecs/snappy.ts";
+import { Unpacked } from "../../../base/lib/codecs/unpacked.ts";
+import { isWholeZstandard } from "../../../base/lib/codecs/zstandard.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
 import { type MemoryGate, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { CODE, codeOf } from "../codes.ts";
 import { BatchRefused, damaged, errorsOf, tooLarge } from "./refused.ts";

@@ -1,6 +1,6 @@
 // The requests that list, describe and delete groups. A group exists while it has members or a position in any topic.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { hasName } from "../../../base/model/scopes.ts";
 import { CONSUMER_TYPE, type GroupView } from "../../../engine/broker/mod.ts";

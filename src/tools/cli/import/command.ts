@@ -2,9 +2,9 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { encodingNamed } from "../../../base/lib/user-text.ts";
+import { encodingNamed } from "../../../base/lib/text/user-text.ts";
 import { isName, NAME_RULE } from "../../../engine/topics/mod.ts";
-import { type Plan, printOutcome, type Session, sendForJson } from "../client/plan.ts";
+import { type Plan, printOutcome, type Session, sendForJson } from "../commands/plan.ts";
 import type { Ask } from "../connection.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";

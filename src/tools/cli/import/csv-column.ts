@@ -1,6 +1,6 @@
 // Decides from all values of a column whether it holds numbers or booleans, and writes its values as JSON.
 
-import { plainNumberIn } from "../../../base/lib/decimal.ts";
+import { plainNumberIn } from "../../../base/lib/text/decimal.ts";
 import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import { nullOption } from "./csv-nulls.ts";

@@ -7,7 +7,7 @@ import {
   lineFeedsBetween,
   looksPretty,
   mayNeedJoining,
-} from "../../../base/lib/saved-json.ts";
+} from "../../../base/lib/json/saved-json.ts";
 import { BadInput } from "./bad-input.ts";
 import type { Located } from "./json-values.ts";
 import { type ByteChunks, decoded, openText, withPlainEnds } from "./text-stream.ts";

@@ -1,6 +1,11 @@
 // Reads the objects of NDJSON, of JSON arrays and of pretty-printed JSON as rows.
 
-import { JSON_DEPTH_MAX, type Json, parseExactJson, writeJson } from "../../../base/lib/json.ts";
+import {
+  JSON_DEPTH_MAX,
+  type Json,
+  parseExactJson,
+  writeJson,
+} from "../../../base/lib/json/json.ts";
 import { BadInput } from "./bad-input.ts";
 import { itemsAdvice, ListCutter, largestListIn } from "./json-items.ts";
 import { compact, JsonSplitter, type Located, parseValue } from "./json-values.ts";

@@ -1,7 +1,7 @@
 // Splits a stream of text into its JSON objects, alone or in outermost arrays, however they are spread over lines.
 // The values stay text, so that their numbers keep all digits.
 
-import { jsonErrorAt } from "../../../base/lib/json.ts";
+import { jsonErrorAt } from "../../../base/lib/json/json.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import { lineFeedsIn } from "./text-stream.ts";
 

@@ -1,6 +1,6 @@
 // Decides where the import of a file continues, and sends the rest of its rows.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { RUN_RECORDS_MAX } from "../../../base/model/transaction.ts";
 
 import { choosePartition, UNNAMED_PARTITIONER } from "../../../engine/topics/mod.ts";

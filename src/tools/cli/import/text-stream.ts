@@ -1,7 +1,7 @@
 // Turns a stream of bytes into text, piece by piece: unpacks gzip and zstd, and decodes the encoding.
 
 import { Readable } from "node:stream";
-import { startOf, type TextStart } from "../../../base/lib/user-text.ts";
+import { startOf, type TextStart } from "../../../base/lib/text/user-text.ts";
 import { BadInput } from "./bad-input.ts";
 
 /** A stream of bytes. */

@@ -1,9 +1,9 @@
 // `ayder export <url>`: a consumer that writes a topic as Parquet files. A file is named after the group's position at which it
 // begins, and the group is committed after it, so a run after a crash replaces the file instead of repeating its records.
 
-import { DURATION_RULE, durationMs } from "../../../base/lib/duration.ts";
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
-import { needed } from "../client/plan.ts";
+import { DURATION_RULE, durationMs } from "../../../base/lib/text/duration.ts";
+import { needed } from "../commands/plan.ts";
 import { awaitReady, Connection, staleText } from "../connection.ts";
 import { Decoding } from "../decoding.ts";
 import { usageOf } from "../help.ts";

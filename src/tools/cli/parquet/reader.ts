@@ -2,7 +2,7 @@
 // so that the node passes its log once for all of them. A file still ends only when it is full or its partition has no more
 // records. So wide topics get no smaller files, and the replacement of an uncommitted file is not cut short.
 
-import type { WireMessage } from "../../../client/client/mod.ts";
+import type { WireMessage } from "../../../client/mod.ts";
 import type { Ask } from "../connection.ts";
 import type { DecodedMessage, Decoding } from "../decoding.ts";
 import { NodeUnavailable } from "../node-client.ts";

@@ -8,7 +8,7 @@ import {
   type Partitioner,
   UNNAMED_PARTITIONER,
 } from "../../../engine/topics/mod.ts";
-import { type Fields, type Plan, printOutcome, queryOf, type Session } from "../client/plan.ts";
+import { type Fields, type Plan, printOutcome, queryOf, type Session } from "../commands/plan.ts";
 import type { Ask } from "../connection.ts";
 import { openSource, type Source } from "../import/source.ts";
 import type { Given } from "../parse.ts";

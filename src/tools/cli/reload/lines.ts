@@ -12,7 +12,7 @@ import {
   type Partitioner,
   UNNAMED_PARTITIONER,
 } from "../../../engine/topics/mod.ts";
-import type { Fields } from "../client/plan.ts";
+import type { Fields } from "../commands/plan.ts";
 import { BadInput } from "../import/bad-input.ts";
 import type { Source } from "../import/source.ts";
 

@@ -1,7 +1,6 @@
 // Groups of Kafka's consumer protocol with random clients of both protocols, lost answers and changes of leader; and the assignors.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { ALL_TOPICS } from "../../../../src/base/model/scopes.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import { ASSIGNORS, type Subscriber } from "../../../../src/engine/broker/groups/assignors.ts";
@@ -33,6 +32,7 @@ import {
 import { isPattern, searchTopics } from "../../../../src/engine/broker/groups/topic-patterns.ts";
 import { BROKER_TUNING } from "../../../../src/engine/broker/tuning.ts";
 import { subscriptionOf } from "../../../support/kafka-consumer-bytes.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 
 const LONG_MS = 1e9;

@@ -10,7 +10,7 @@ import {
   NAME_CHARS_MAX,
   NAMESPACES_MAX,
 } from "../../../../src/base/config/limits.ts";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { BATCH_RECORDS_MAX } from "../../../../src/base/model/batch.ts";
 import type { Refusal } from "../../../../src/base/model/errors.ts";
 import { METADATA_BYTES_MAX } from "../../../../src/base/model/group-commands.ts";

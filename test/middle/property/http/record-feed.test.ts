@@ -1,7 +1,7 @@
 // Tests queries over many partitions: records in memory and on disk, small and large records, and any start offsets.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SEED } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 

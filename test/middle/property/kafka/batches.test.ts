@@ -3,7 +3,6 @@
 import { expect, test } from "bun:test";
 import { tmpdir } from "node:os";
 import { loadCrc32c } from "../../../../src/adapters/io/mod.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { memoryOf } from "../../../../src/base/model/batches/layout.ts";
 import { LZ4, packBlocks, SNAPPY } from "../../../../src/server/kafka/batches/block-packers.ts";
 import { crc32c, useNativeCrc32c } from "../../../../src/server/kafka/batches/crc32c.ts";
@@ -21,6 +20,7 @@ import {
 import { runParserFuzz } from "../../../support/fuzz/parsers.ts";
 import { checksum, decodeBatches, encodeBatch } from "../../../support/kafka-batch.ts";
 import { CODECS } from "../../../support/kafka-codecs.ts";
+import { Prng } from "../../../support/prng.ts";
 
 const { SEED = "1" } = process.env;
 const seed = Number(SEED);

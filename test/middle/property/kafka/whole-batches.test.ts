@@ -1,7 +1,6 @@
 // Two nodes get the same drawn history. One stores records, the other whole batches. No reader may see a difference.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { CODEC, RecordCursor, type RecordSlice } from "../../../../src/base/model/record.ts";
 import type { RecordSet } from "../../../../src/engine/broker/mod.ts";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
@@ -18,6 +17,7 @@ import {
   seal,
 } from "../../../support/kafka-batch.ts";
 import { CODECS, portablePack } from "../../../support/kafka-codecs.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 import { KafkaNode } from "../../../support/sim/kafka-node.ts";

@@ -1,12 +1,12 @@
 // Tests the bound on real memory that docs/guides/keys.md states, for keys of any size that come and go in any order.
 
 import { expect, test } from "bun:test";
-import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import { CommandCursor, putCommand } from "../../../../src/base/model/command-codec.ts";
 import { putKvDeleted, putKvPut } from "../../../../src/base/model/kv-codec.ts";
 import { KEY_OVERHEAD_BYTES } from "../../../../src/engine/broker/kv/key-budget.ts";
 import { KvState } from "../../../../src/engine/kv/mod.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 
 const FACTOR = 4;

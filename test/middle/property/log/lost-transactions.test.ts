@@ -1,12 +1,12 @@
 // Random transactions in a log that loses random entries. An export and the repaired node show each whole or not at all.
 
 import { expect, test } from "bun:test";
-import { decodeText } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { decodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
 import { isLongRun } from "../../../support/available.ts";
 import { repairOf } from "../../../support/log/repair.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";

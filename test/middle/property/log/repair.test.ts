@@ -2,9 +2,8 @@
 // less exactly the records that it reports, on an ordinary node that uses no offset twice.
 
 import { expect, test } from "bun:test";
-import { decodeText, encodeText } from "../../../../src/base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import {
@@ -16,6 +15,7 @@ import {
 } from "../../../../src/engine/log/mod.ts";
 import { bytesIn, hurt } from "../../../support/log/hurts.ts";
 import { repairOf } from "../../../support/log/repair.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, SEED } from "../../../support/seeded.ts";
 import { SimDisk } from "../../../support/sim/disk.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";

@@ -1,8 +1,8 @@
 // Whatever order records compress in, no rewrite makes the files much larger, and a deleted topic's space comes back.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, SEED } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

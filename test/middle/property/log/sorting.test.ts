@@ -2,11 +2,11 @@
 // the same records with the same times from it before and after, and from the other node.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { Topic } from "../../../../src/engine/topics/mod.ts";
 import { watchSorts } from "../../../sim/sorting.ts";
 import { type BatchOptions, encodeBatch } from "../../../support/kafka-batch.ts";
 import { CODECS, portablePack } from "../../../support/kafka-codecs.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, SEED } from "../../../support/seeded.ts";
 import { type HttpNode, startHttpNode } from "../../../support/sim/http-node.ts";
 import { KafkaNode } from "../../../support/sim/kafka-node.ts";

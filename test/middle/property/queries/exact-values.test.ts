@@ -2,7 +2,7 @@
 // `select *`. Numbers are compared by their digits.
 
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 import { parseDigits } from "../../../support/streams/digits.ts";

@@ -1,8 +1,8 @@
 // Joins drawn topics through a node, in pages of drawn sizes and with appends between them, and compares with a nested loop.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, SEED, seeds } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 import {

@@ -1,7 +1,7 @@
 // The memory of webhooks' events on simulated nodes: what it outlasts, when it ends, and its limit.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import type { HookEvent } from "../../../../src/engine/broker/mod.ts";
 import { problemsOfHooks } from "../../../../src/server/monitor/hook-problems.ts";
 import { clusterWithTopic, SimCluster } from "../../../support/sim/cluster.ts";

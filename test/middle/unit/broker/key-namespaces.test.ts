@@ -2,9 +2,9 @@
 // a change that they watch.
 
 import { expect, test } from "bun:test";
-import { decodeText, encodeText } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { decodeText, encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { StateHash } from "../../../../src/engine/broker/state-hash.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 
 /** With these settings, no empty namespace is kept. */

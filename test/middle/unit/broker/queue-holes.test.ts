@@ -1,7 +1,7 @@
 // Work queues beside Kafka's transactions: they deliver and count only committed records, and pass the holes of aborted ones.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";

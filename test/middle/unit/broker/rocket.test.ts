@@ -2,11 +2,11 @@
 // even after a crash.
 
 import { describe, expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
 import { readRecord } from "../../../../src/engine/broker/queues/record-range.ts";
 import type { RocketLimits } from "../../../../src/engine/broker/rocket/ring.ts";
+import { Prng } from "../../../support/prng.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { produceRequest } from "../../../support/sim/requests.ts";

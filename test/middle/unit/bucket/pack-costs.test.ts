@@ -1,7 +1,7 @@
 // The requests for packs follow the data of a topic, and not the traffic of others or the size of the memory.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 

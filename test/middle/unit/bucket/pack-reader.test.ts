@@ -1,8 +1,7 @@
 // Tests the reader of packs against a bucket in memory: what it fetches, what it keeps, and what it says about lost packs.
 
 import { expect, test } from "bun:test";
-import { crc32 } from "../../../../src/base/lib/checksum.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { crc32 } from "../../../../src/base/lib/codecs/checksum.ts";
 import { ColdFailure, coldWait } from "../../../../src/base/model/cold-reads.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import {
@@ -22,6 +21,7 @@ import { BUCKET_TUNING } from "../../../../src/engine/bucket/tuning.ts";
 import { encodeKept } from "../../../../src/engine/log/format/archive.ts";
 import { partitionKey } from "../../../../src/engine/log/mod.ts";
 import { ReadScheduler } from "../../../../src/server/serving/read-scheduler.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { SIM_ZSTD, SimBucket } from "../../../support/sim/bucket.ts";
 

@@ -1,12 +1,12 @@
 // Rounds, retention and repair of a simulated node whose old records move to packs.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { inspectLog, Salvage } from "../../../../src/engine/log/mod.ts";
 import { repairOf } from "../../../support/log/repair.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 

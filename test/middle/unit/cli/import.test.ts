@@ -2,13 +2,13 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { Prng } from "../../../../src/base/lib/prng.ts";
-import { runPlan } from "../../../../src/tools/cli/client/plan.ts";
+import { runPlan } from "../../../../src/tools/cli/commands/plan.ts";
 import { importFiles } from "../../../../src/tools/cli/import/command.ts";
 import { ListCutter } from "../../../../src/tools/cli/import/json-items.ts";
 import { parseArguments } from "../../../../src/tools/cli/parse.ts";
 import { openOutput } from "../../../../src/tools/cli/terminal.ts";
 import { testDirectory } from "../../../support/disk/test-directory.ts";
+import { Prng } from "../../../support/prng.ts";
 
 async function preview(content: string | Uint8Array, ...options: string[]) {
   const file = join(testDirectory(), "input");

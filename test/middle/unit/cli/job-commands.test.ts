@@ -1,8 +1,8 @@
 // A command that cannot start is told from one that fails, because only a failure may cost a job an attempt.
 
 import { expect, spyOn, test } from "bun:test";
-import type { Job } from "../../../../src/client/client/mod.ts";
-import { JobCommands } from "../../../../src/tools/cli/client/job-commands.ts";
+import type { Job } from "../../../../src/client/mod.ts";
+import { JobCommands } from "../../../../src/tools/cli/commands/job-commands.ts";
 import { hasTools } from "../../../support/available.ts";
 
 const withShell = test.if(hasTools("sh", "env", "sleep"));

@@ -1,10 +1,10 @@
 // What users type or store stays text: in arguments, on a terminal and in the commands that `--curl` prints.
 
 import { expect, test } from "bun:test";
-import { groups } from "../../../../src/tools/cli/client/groups.ts";
-import { keys } from "../../../../src/tools/cli/client/keys.ts";
-import { runPlan } from "../../../../src/tools/cli/client/plan.ts";
-import { consume } from "../../../../src/tools/cli/client/records.ts";
+import { groups } from "../../../../src/tools/cli/commands/groups.ts";
+import { keys } from "../../../../src/tools/cli/commands/keys.ts";
+import { runPlan } from "../../../../src/tools/cli/commands/plan.ts";
+import { consume } from "../../../../src/tools/cli/commands/records.ts";
 import { Connection } from "../../../../src/tools/cli/connection.ts";
 import { shellWord } from "../../../../src/tools/cli/escape.ts";
 import { type Given, parseArguments, parseCommand } from "../../../../src/tools/cli/parse.ts";

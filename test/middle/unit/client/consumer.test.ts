@@ -1,7 +1,7 @@
 // A consumer commits each page together with what its handler did, or not at all.
 
 import { expect, test } from "bun:test";
-import { Ayder, type PageHandler } from "../../../../src/client/client/mod.ts";
+import { Ayder, type PageHandler } from "../../../../src/client/mod.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 
 async function started() {

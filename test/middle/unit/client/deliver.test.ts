@@ -5,9 +5,9 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { Webhook } from "standardwebhooks";
-import { Hold, type WireJob } from "../../../../src/client/client/job.ts";
-import { type DeliverOptions, deliver } from "../../../../src/client/client/mod.ts";
-import { addressGuard } from "../../../../src/client/client/webhooks/addresses.ts";
+import { Hold, type WireJob } from "../../../../src/client/job.ts";
+import { type DeliverOptions, deliver } from "../../../../src/client/mod.ts";
+import { addressGuard } from "../../../../src/client/webhooks/addresses.ts";
 import { makeAuthority } from "../../../support/certificates/authority.ts";
 
 const secretOf = (text: string): string => `whsec_${btoa(text.repeat(8))}`;

@@ -1,7 +1,7 @@
 // Dead, expired, postponed and cancelled jobs, and priorities.
 
 import { expect, spyOn, test } from "bun:test";
-import { Ayder, type AyderOptions, type Job } from "../../../../src/client/client/mod.ts";
+import { Ayder, type AyderOptions, type Job } from "../../../../src/client/mod.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 

@@ -7,7 +7,7 @@ import {
   type BadRecord,
   type Job,
   type PageHandler,
-} from "../../../../src/client/client/mod.ts";
+} from "../../../../src/client/mod.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 

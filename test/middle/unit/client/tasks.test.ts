@@ -1,7 +1,7 @@
 // Tasks in the JavaScript client.
 
 import { expect, test } from "bun:test";
-import { Ayder } from "../../../../src/client/client/mod.ts";
+import { Ayder } from "../../../../src/client/mod.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 

@@ -1,7 +1,7 @@
 // The client tells a program what it cannot store, why a call has failed, and when there is room.
 
 import { expect, test } from "bun:test";
-import { Ayder, type AyderError, type AyderOptions } from "../../../../src/client/client/mod.ts";
+import { Ayder, type AyderError, type AyderOptions } from "../../../../src/client/mod.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 

@@ -1,7 +1,7 @@
 // Memory for request bodies is freed, even if clients disconnect.
 
 import { expect, test } from "bun:test";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { sendRaw } from "../../../suites/http/raw.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";

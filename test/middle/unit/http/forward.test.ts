@@ -4,9 +4,8 @@ import { expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
 import { connect, createServer, type Socket } from "node:net";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { refuse } from "../../../../src/base/model/errors.ts";
 import { forwardTimeoutMs } from "../../../../src/server/http/forward/forwarder.ts";
 import { requestHead } from "../../../../src/server/http/forward/heads.ts";
@@ -14,6 +13,7 @@ import { LeaderConnections } from "../../../../src/server/http/forward/leader-co
 import { ContractClient } from "../../../suites/http/client.ts";
 import { makeAuthority } from "../../../support/certificates/authority.ts";
 import { deliver, HOOKS } from "../../../support/hooks.ts";
+import { Prng } from "../../../support/prng.ts";
 import { HEADERS, SENDER_HOOKS } from "../../../support/senders.ts";
 import { follow, startHttpNode } from "../../../support/sim/http-node.ts";
 

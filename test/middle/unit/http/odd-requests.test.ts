@@ -1,7 +1,7 @@
 // Unusual requests, which client libraries do not send. The node returns a documented error and logs nothing.
 
 import { expect, test } from "bun:test";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
 import { sendRaw } from "../../../suites/http/raw.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";

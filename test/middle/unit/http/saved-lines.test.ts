@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { asJsonLines } from "../../../../src/base/lib/saved-json.ts";
+import { asJsonLines } from "../../../../src/base/lib/json/saved-json.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
 import { runs } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";

@@ -2,8 +2,8 @@
 // together.
 
 import { expect, spyOn, test } from "bun:test";
-import { silentLogger } from "../../../../src/base/lib/logger.ts";
 import { fail } from "../../../../src/base/lib/result.ts";
+import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { refuse } from "../../../../src/base/model/errors.ts";
 import { HttpServer } from "../../../../src/server/http/server.ts";
 import { HttpThreads } from "../../../../src/server/http/threads/http-threads.ts";

@@ -1,11 +1,11 @@
 // ListOffsets by time on a simulated node: its answers against a list of all times, and how much of the partition it reads.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { emptyEncodedBatch } from "../../../../src/base/model/produce.ts";
 import { putRecord, traitsOf } from "../../../../src/base/model/record.ts";
 import { LIST_OFFSETS } from "../../../../src/server/kafka/list-offsets.ts";
 import { ADMIN_GRANT } from "../../../support/grant.ts";
+import { Prng } from "../../../support/prng.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

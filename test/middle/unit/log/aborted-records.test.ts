@@ -1,8 +1,7 @@
 // What reads or rewrites the files of a log beside open and aborted transactions: compaction, packs, export, restore and repair.
 
 import { expect, spyOn, test } from "bun:test";
-import { decodeText } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { decodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import { RangeSweeper } from "../../../../src/engine/broker/kafka/range-sweeper.ts";
@@ -15,6 +14,7 @@ import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
 import { bytesIn } from "../../../support/log/hurts.ts";
 import { repairOf } from "../../../support/log/repair.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SIM_ZSTD } from "../../../support/sim/bucket.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";

@@ -2,7 +2,6 @@
 // deleted in the meantime.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { type BackupMark, ownParts } from "../../../../src/engine/log/backup/format.ts";
 import {
   type EarlierFiles,
@@ -17,6 +16,7 @@ import {
 import { Restore } from "../../../../src/engine/log/backup/restore.ts";
 import { missingIn, verifyBackup } from "../../../../src/engine/log/backup/verify.ts";
 import { FileError } from "../../../../src/engine/log/disk.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const OPTIONS = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };

@@ -2,7 +2,6 @@
 // Incomplete or damaged backups are refused.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { BackupStream } from "../../../../src/engine/broker/backups.ts";
 import {
   type BackupHead,
@@ -15,6 +14,7 @@ import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import type { LiveSegment } from "../../../../src/engine/log/mod.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
 import { withoutFile } from "../../../support/log/log-directory.ts";
+import { Prng } from "../../../support/prng.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

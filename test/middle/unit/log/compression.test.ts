@@ -2,7 +2,6 @@
 
 import { describe, expect, test } from "bun:test";
 import { DamagedRecords } from "../../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { readTable } from "../../../../src/engine/log/compression/plain-files.ts";
 import { COMPRESS_FILE } from "../../../../src/engine/log/compression/steps.ts";
 import {
@@ -14,6 +13,7 @@ import { readWhole } from "../../../../src/engine/log/format/metadata.ts";
 import { backupOf, inspectLog, PlainFiles } from "../../../../src/engine/log/mod.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
 import { repairOf } from "../../../support/log/repair.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 

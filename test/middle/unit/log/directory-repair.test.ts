@@ -3,7 +3,6 @@
 
 import { expect, test } from "bun:test";
 import { FatalError } from "../../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { RepairPlan } from "../../../../src/engine/lifecycle/repair.ts";
 import { backupOf } from "../../../../src/engine/log/backup/directory-backup.ts";
 import type { Files } from "../../../../src/engine/log/disk.ts";
@@ -16,6 +15,7 @@ import { readPromises, writeState } from "../../../../src/engine/log/recovery/id
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
 import { repairOf } from "../../../support/log/repair.ts";
+import { Prng } from "../../../support/prng.ts";
 import { hasAllCases, runs, seeds } from "../../../support/seeded.ts";
 import { SimCrash } from "../../../support/sim/directory.ts";
 import { SimDisk } from "../../../support/sim/disk.ts";

@@ -1,10 +1,10 @@
 // The cache of opened batches: its limits, and how often it opens a batch.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import { OpenedBatches } from "../../../../src/engine/log/read/opened-batches.ts";
 import { LOG_TUNING, type LogTuning } from "../../../../src/engine/log/tuning.ts";
+import { Prng } from "../../../support/prng.ts";
 import { wholeBatch } from "../../../support/whole-batch.ts";
 
 const COUNT = 200;

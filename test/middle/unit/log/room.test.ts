@@ -1,8 +1,8 @@
 // The room of a node's files and of its background work, on one simulated node with a small disk.
 
 import { expect, spyOn, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { BlockTable, blockCount } from "../../../../src/engine/log/format/compressed.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

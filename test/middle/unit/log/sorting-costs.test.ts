@@ -1,7 +1,7 @@
 // What sorting may cost: disk space, and the reads of retention and of searches by time.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const PARTITIONS = 20;

@@ -3,8 +3,8 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { createDashboard } from "../../../../packaging/dashboard.ts";
-import { doublingBounds, Histogram } from "../../../../src/base/lib/histogram.ts";
-import { LoopTrace } from "../../../../src/base/lib/loop-trace.ts";
+import { doublingBounds, Histogram } from "../../../../src/base/lib/collections/histogram.ts";
+import { LoopTrace } from "../../../../src/base/lib/runtime/loop-trace.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import { NodeProbe } from "../../../../src/engine/broker/mod.ts";
 import { RouteStats } from "../../../../src/server/http/stats.ts";

@@ -1,10 +1,10 @@
 // The monitor, retention and the maintenance of the log leave out what rests, and miss nothing by that.
 
 import { expect, spyOn, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { Broker } from "../../../../src/engine/broker/mod.ts";
 import { Monitor } from "../../../../src/server/monitor/mod.ts";
 import { Traffic } from "../../../../src/server/serving/mod.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { clusterWithTopic } from "../../../support/sim/cluster.ts";
 import { commitOne } from "../../../support/sim/commit.ts";

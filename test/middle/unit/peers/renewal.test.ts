@@ -5,7 +5,7 @@ import { afterAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readTlsMaterial } from "../../../../src/adapters/peers/tls.ts";
-import { PeerPositions } from "../../../../src/engine/replica/positions.ts";
+import { PeerPositions } from "../../../../src/engine/replica/membership/positions.ts";
 import { helloOf } from "../../../suites/transport.ts";
 import { makeAuthority } from "../../../support/certificates/authority.ts";
 import {

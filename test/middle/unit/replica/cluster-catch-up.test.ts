@@ -2,7 +2,7 @@
 // files, which can continue after an interruption.
 
 import { expect, test } from "bun:test";
-import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
+import { decodePeer } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import type { SimMember } from "../../../support/sim/member.ts";

@@ -13,7 +13,7 @@ import type { DiskJob } from "../../../../src/engine/log/jobs.ts";
 import { freshSegment } from "../../../../src/engine/log/live-segment.ts";
 import type { FileSetHost } from "../../../../src/engine/log/peer-repair/incoming-files.ts";
 import { SegmentRepair } from "../../../../src/engine/log/peer-repair/segment-repair.ts";
-import { encodeEntriesHead } from "../../../../src/engine/replica/peer-codec.ts";
+import { encodeEntriesHead } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 

@@ -2,7 +2,7 @@
 // because it no longer knows what it had acknowledged.
 
 import { expect, spyOn, test } from "bun:test";
-import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
+import { decodePeer } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { clusterWithTopic, SimCluster } from "../../../support/sim/cluster.ts";
 
 /** Creates a cluster in which a write is on the leader and on one follower, which is then wiped. The other follower lacks the write. */

@@ -2,7 +2,7 @@
 // that they lead.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { manifestOf } from "../../../../src/engine/log/format/manifest.ts";
 import { encodeSegmentHeader } from "../../../../src/engine/log/format/segment.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
-import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
+import { decodePeer } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 

@@ -4,12 +4,12 @@ import { expect, spyOn, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { filesOf } from "../../../../src/engine/log/mod.ts";
+import { FileSender } from "../../../../src/engine/replica/peer-repair/file-transfer.ts";
 import {
   type ControlMessage,
   decodePeer,
   encodeControl,
-} from "../../../../src/engine/replica/peer-codec.ts";
-import { FileSender } from "../../../../src/engine/replica/peer-repair/file-transfer.ts";
+} from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 

@@ -1,7 +1,7 @@
 // The end of a Kafka connection that sends no requests.
 
 import { expect, test } from "bun:test";
-import { silentLogger } from "../../../../src/base/lib/logger.ts";
+import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { Connection, type Owner } from "../../../../src/server/kafka/connection.ts";
 import { KafkaListener } from "../../../../src/server/kafka/mod.ts";
 import { IDLE_MS } from "../../../../src/server/kafka/tuning.ts";

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { holdersOf, loadConfig } from "../../../../src/base/config/mod.ts";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { Authority } from "../../../../src/server/serving/auth.ts";
 import { OidcIssuer } from "../../../../src/server/serving/oidc-issuer.ts";
 import { testDirectory } from "../../../support/disk/test-directory.ts";

@@ -2,7 +2,7 @@
 // Each gets an answer, and none touches a topic that was created during its wait. `overtaken-waits.test.ts` has the reads.
 
 import { expect, test } from "bun:test";
-import { silentLogger } from "../../../../src/base/lib/logger.ts";
+import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { INCREMENTAL_ALTER_CONFIGS } from "../../../../src/server/kafka/admin/settings.ts";
 import {

@@ -2,8 +2,8 @@
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { holdersOf, loadConfig } from "../../../../src/base/config/mod.ts";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
-import { Ayder } from "../../../../src/client/client/mod.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
+import { Ayder } from "../../../../src/client/mod.ts";
 import { serveRelayed } from "../../../../src/server/kafka/admin/at-leader.ts";
 import {
   DESCRIBE_TRANSACTIONS,

@@ -1,8 +1,8 @@
 // A step of the memory gate leaves it while it waits for the bucket, a query process or a client, and is admitted again before it builds.
 
 import { expect, spyOn, test } from "bun:test";
-import { silentLogger } from "../../../../src/base/lib/logger.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
+import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { FETCH } from "../../../../src/server/kafka/fetch.ts";
 import { LIST_OFFSETS } from "../../../../src/server/kafka/list-offsets.ts";
 import { KafkaListener } from "../../../../src/server/kafka/mod.ts";

@@ -3,8 +3,8 @@
 import { describe, expect, test } from "bun:test";
 import { deflateRawSync, zstdCompressSync } from "node:zlib";
 import avsc from "avsc";
-import { crc32 } from "../../../../src/base/lib/checksum.ts";
-import { writeJson } from "../../../../src/base/lib/json.ts";
+import { crc32 } from "../../../../src/base/lib/codecs/checksum.ts";
+import { writeJson } from "../../../../src/base/lib/json/json.ts";
 import { mainThreadMs } from "../../../support/process/resources.ts";
 import {
   type DecodeSpec,

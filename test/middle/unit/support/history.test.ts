@@ -3,13 +3,13 @@
 // search through all orders.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import {
   type AppendOperation,
   checkHistory,
   type Operation,
   type ReadOperation,
 } from "../../../support/judge/history.ts";
+import { Prng } from "../../../support/prng.ts";
 
 const PARTITION = "orders/0";
 

@@ -2,8 +2,8 @@
 // lose.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { diskSuite } from "../../../suites/disk.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimCrash, SimDisk, type SimDiskOptions } from "../../../support/sim/disk.ts";
 
 for (const reads of ["microtask", "step"] as const) {

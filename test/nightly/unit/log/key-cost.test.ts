@@ -1,13 +1,13 @@
 // What compaction by key reads and writes: that follows what is new, and not the size of the node or a topic's settings.
 
 import { expect, spyOn, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { SPILL_FILE } from "../../../../src/engine/log/compaction/key-spill.ts";
 import { FileError } from "../../../../src/engine/log/disk.ts";
 import { DiskBytes } from "../../../../src/engine/log/disk-bytes.ts";
 import { planArchive, sourceOf } from "../../../../src/engine/log/reclaim/archive-jobs.ts";
 import { stretchesOf } from "../../../../src/engine/log/reclaim/stretches.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";
 

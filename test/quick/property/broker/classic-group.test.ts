@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { decodeText, encodeText } from "../../../../src/base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import { candidateOf } from "../../../../src/engine/broker/groups/classic-member.ts";
 import type {

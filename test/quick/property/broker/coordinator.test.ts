@@ -1,11 +1,11 @@
 // Members join, work, leave and time out at random. No partition is in two hands, and the shares become even with few moves.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import {
   Coordinator,
   type MemberAssignment,
 } from "../../../../src/engine/broker/groups/coordinator.ts";
+import { Prng } from "../../../support/prng.ts";
 import { seeds } from "../../../support/seeded.ts";
 
 const SESSION_MS = 100;

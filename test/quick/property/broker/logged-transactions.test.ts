@@ -1,9 +1,9 @@
 // Random transactions beside plain writers, with restarts and deletions, against a list of what each offset holds.
 
 import { expect, test } from "bun:test";
-import { decodeText } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { decodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";

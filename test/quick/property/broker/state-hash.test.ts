@@ -1,7 +1,7 @@
 // Tests that the hash of a node's state describes one moment, even if the state changes between the steps of its computation.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";

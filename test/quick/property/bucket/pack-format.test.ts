@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { viewOf } from "../../../../src/base/lib/bytes.ts";
-import { crc32 } from "../../../../src/base/lib/checksum.ts";
+import { viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../../src/base/lib/codecs/checksum.ts";
 import { isBatch, putMetadata } from "../../../../src/base/model/batches/whole.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../../src/base/model/record.ts";
 import {

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { asJsonLines } from "../../../../src/base/lib/saved-json.ts";
+import { asJsonLines } from "../../../../src/base/lib/json/saved-json.ts";
 import { cleanLines } from "../../../../src/server/http/body/saved-lines.ts";
 import { cellsOf } from "../../../../src/tools/cli/import/csv-cells.ts";
 import { inputLines } from "../../../../src/tools/cli/import/input-lines.ts";

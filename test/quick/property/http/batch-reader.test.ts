@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
-import { JsonScanner } from "../../../../src/base/lib/json-scanner.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { JsonScanner } from "../../../../src/base/lib/json/json-scanner.ts";
 import { DELAY_HEADER } from "../../../../src/base/model/queue.ts";
 import { encodeHeaders, traitsOf } from "../../../../src/base/model/record.ts";
 import { readBatch } from "../../../../src/server/http/body/batch-reader.ts";

@@ -1,9 +1,8 @@
 // The code that reads JSON from bytes agrees with `JSON.parse`, on random documents in random spellings, and on damaged ones.
 
 import { expect, test } from "bun:test";
-import { type Json, parseExactJson, writeJson } from "../../../../src/base/lib/json.ts";
-import { measureJson } from "../../../../src/base/lib/json-shape.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { type Json, parseExactJson, writeJson } from "../../../../src/base/lib/json/json.ts";
+import { measureJson } from "../../../../src/base/lib/json/json-shape.ts";
 import { splitLines } from "../../../../src/server/http/body/ndjson.ts";
 import {
   readTransaction,
@@ -11,6 +10,7 @@ import {
 } from "../../../../src/server/http/body/transaction-reader.ts";
 import { checkJson } from "../../../../src/server/http/schemas/check.ts";
 import { TransactionBody } from "../../../../src/server/http/schemas/keys.ts";
+import { Prng } from "../../../support/prng.ts";
 import { seeds } from "../../../support/seeded.ts";
 
 const SEEDS = seeds(1000);

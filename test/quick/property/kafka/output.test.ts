@@ -2,13 +2,13 @@
 
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/base/config/mod.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { Buffers, buffers } from "../../../../src/server/kafka/buffers.ts";
 import { DESCRIBE_GROUPS } from "../../../../src/server/kafka/groups/directory.ts";
 import { JOIN_GROUP } from "../../../../src/server/kafka/groups/membership.ts";
 import { Output } from "../../../../src/server/kafka/output.ts";
 import { WireReader } from "../../../../src/server/kafka/wire/reader.ts";
 import { WireWriter } from "../../../../src/server/kafka/wire/writer.ts";
+import { Prng } from "../../../support/prng.ts";
 
 test("each socket gets the bytes of its own reply, while others reuse the writer and the buffers", () => {
   const [random, writer] = [new Prng(1), new WireWriter()];

@@ -2,10 +2,10 @@
 
 import { expect, test } from "bun:test";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { isPortable } from "../../../../src/server/kafka/batches/portable.ts";
 import { unpack } from "../../../../src/server/kafka/batches/unpack.ts";
 import { portablePack } from "../../../support/kafka-codecs.ts";
+import { Prng } from "../../../support/prng.ts";
 
 const [GZIP, SNAPPY, LZ4, ZSTD] = [1, 2, 3, 4];
 const BYTES_MAX = 4_194_304;

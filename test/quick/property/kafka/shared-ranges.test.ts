@@ -2,10 +2,10 @@
 
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/base/config/mod.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { buffers } from "../../../../src/server/kafka/buffers.ts";
 import { SharedRanges } from "../../../../src/server/kafka/shared-ranges.ts";
 import { heldBytes } from "../../../support/kafka-buffers.ts";
+import { Prng } from "../../../support/prng.ts";
 
 const BYTES = 600_000;
 const END = 250;

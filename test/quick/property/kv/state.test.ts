@@ -3,13 +3,13 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { decodeText, encodeText } from "../../../../src/base/lib/bytes.ts";
-import { PrintSum } from "../../../../src/base/lib/checksum.ts";
+import { decodeText, encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { PrintSum } from "../../../../src/base/lib/codecs/checksum.ts";
 import { putCommand } from "../../../../src/base/model/command-codec.ts";
 import { putKvDeleted, putKvPut } from "../../../../src/base/model/kv-codec.ts";
 import { isKvCommand, KvHash, KvState } from "../../../../src/engine/kv/mod.ts";
 import { StateFileReader } from "../../../../src/engine/log/state/state-file.ts";
-import { Applier } from "../../../../src/engine/replica/apply.ts";
+import { Applier } from "../../../../src/engine/replica/entries/apply.ts";
 import { TopicsState } from "../../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../../support/log/derived-log.ts";
 import type { EntryParts } from "../../../support/log/segment-builder.ts";

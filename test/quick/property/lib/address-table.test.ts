@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { AddressTable } from "../../../../src/base/lib/address-table.ts";
+import { AddressTable } from "../../../../src/base/lib/collections/address-table.ts";
 import { runs } from "../../../support/seeded.ts";
 
 type Act = { readonly kind: "insert" | "remove"; readonly hash: number };

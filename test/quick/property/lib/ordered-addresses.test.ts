@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { OrderedAddresses } from "../../../../src/base/lib/ordered-addresses.ts";
+import { OrderedAddresses } from "../../../../src/base/lib/collections/ordered-addresses.ts";
 
 const KEYS = 200;
 

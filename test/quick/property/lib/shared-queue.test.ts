@@ -8,7 +8,7 @@ import {
   QueueReader,
   QueueWriter,
   queueMemory,
-} from "../../../../src/base/lib/shared-queue.ts";
+} from "../../../../src/base/lib/runtime/shared-queue.ts";
 import { runs } from "../../../support/seeded.ts";
 
 type Act =

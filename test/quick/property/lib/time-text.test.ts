@@ -1,15 +1,15 @@
 // Every spelling of a random instant is read as that instant, and damaged spellings never throw.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
-import { otherUnitRule } from "../../../../src/base/lib/time-number.ts";
+import { otherUnitRule } from "../../../../src/base/lib/text/time-number.ts";
 import {
   isAmbiguousDate,
   nanosInText,
   pastTimeIn,
   timeInDigits,
   timeInText,
-} from "../../../../src/base/lib/time-text.ts";
+} from "../../../../src/base/lib/text/time-text.ts";
+import { Prng } from "../../../support/prng.ts";
 import { seeds } from "../../../support/seeded.ts";
 
 const pad = (number: number): string => String(number).padStart(2, "0");

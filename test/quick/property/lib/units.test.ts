@@ -1,9 +1,9 @@
 // Durations and sizes: a text that is composed of units is read as their sum, and any other text is refused.
 
 import { expect, test } from "bun:test";
-import { durationMs } from "../../../../src/base/lib/duration.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
-import { sizeBytes } from "../../../../src/base/lib/size.ts";
+import { durationMs } from "../../../../src/base/lib/text/duration.ts";
+import { sizeBytes } from "../../../../src/base/lib/text/size.ts";
+import { Prng } from "../../../support/prng.ts";
 
 const SEED = 20_240_501;
 const TIMES = Object.entries({ d: 86_400_000, H: 3_600_000, m: 60_000, " seconds": 1000, ms: 1 });

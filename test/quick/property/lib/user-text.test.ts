@@ -1,8 +1,8 @@
 // Text gives the same result however it was saved, and no encoding is guessed.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
-import { asUtf8, bareValue, withLineFeeds } from "../../../../src/base/lib/user-text.ts";
+import { asUtf8, bareValue, withLineFeeds } from "../../../../src/base/lib/text/user-text.ts";
+import { Prng } from "../../../support/prng.ts";
 import { seeds } from "../../../support/seeded.ts";
 
 const PIECES = ["a", "{", " ", "\n", "\r\n", "ë", "康", "😀", "\ufffd", "0"];

@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { viewOf } from "../../../../src/base/lib/bytes.ts";
-import { crc32 } from "../../../../src/base/lib/checksum.ts";
+import { viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../../src/base/lib/codecs/checksum.ts";
 import { memoryOf } from "../../../../src/base/model/batches/layout.ts";
 import { CHUNK_COMMAND_BYTES } from "../../../../src/base/model/command-codec.ts";
 import {

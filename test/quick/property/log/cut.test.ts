@@ -3,9 +3,8 @@
 
 import { drainMicrotasks } from "bun:jsc";
 import { expect, test } from "bun:test";
-import { viewOf } from "../../../../src/base/lib/bytes.ts";
+import { viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
 import {
   CHAIN_START,
@@ -18,9 +17,10 @@ import { joinCluster, openIdentity } from "../../../../src/engine/log/recovery/i
 import { recover } from "../../../../src/engine/log/recovery/recovery.ts";
 import { SegmentLog } from "../../../../src/engine/log/segment-log.ts";
 import type { LogTuning } from "../../../../src/engine/log/tuning.ts";
-import type { SealedEntry } from "../../../../src/engine/replica/apply.ts";
-import { Batcher } from "../../../../src/engine/replica/batcher.ts";
+import type { SealedEntry } from "../../../../src/engine/replica/entries/apply.ts";
+import { Batcher } from "../../../../src/engine/replica/entries/batcher.ts";
 import { CLUSTER_ID, encodeEntry } from "../../../support/log/segment-builder.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { SimCrash, SimDisk } from "../../../support/sim/disk.ts";
 

@@ -1,11 +1,11 @@
 // An index whose file is damaged in any way answers with true points, and with the right ones while it can read them.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readIndex, readSummary } from "../../../../src/engine/log/format/index-file.ts";
 import { packRows, RowReader } from "../../../../src/engine/log/format/packed-rows.ts";
 import { IndexPages } from "../../../../src/engine/log/read/index-pages.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

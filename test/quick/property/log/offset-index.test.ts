@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { viewOf } from "../../../../src/base/lib/bytes.ts";
+import { viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import { IndexFile } from "../../../../src/engine/log/format/index-file.ts";
 import {
   GrowingIndex,

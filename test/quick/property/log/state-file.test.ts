@@ -3,8 +3,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
-import { PrintSum } from "../../../../src/base/lib/checksum.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { PrintSum } from "../../../../src/base/lib/codecs/checksum.ts";
 import {
   newRemembered,
   putCommand,
@@ -17,7 +17,7 @@ import {
 } from "../../../../src/base/model/group-commands.ts";
 import { KEYED_TABLE } from "../../../../src/base/model/keyed-commands.ts";
 import { KvState } from "../../../../src/engine/kv/mod.ts";
-import { Applier } from "../../../../src/engine/replica/apply.ts";
+import { Applier } from "../../../../src/engine/replica/entries/apply.ts";
 import { TopicsState } from "../../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../../support/log/derived-log.ts";
 import type { EntryParts } from "../../../support/log/segment-builder.ts";

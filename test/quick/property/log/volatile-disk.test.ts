@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { CUTS, SECTOR_BYTES, VolatileDisk } from "../../../support/disk/volatile-disk.ts";
+import { Prng } from "../../../support/prng.ts";
 import { seeds } from "../../../support/seeded.ts";
 
 const SECTORS = 16;

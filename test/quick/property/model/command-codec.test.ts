@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/bytes.ts";
+import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import { putChunk } from "../../../../src/base/model/chunk-codec.ts";
 import {
   CHUNK_COMMAND_BYTES,

@@ -1,7 +1,6 @@
 // Scopes as sets of topics, and their shares of a table.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import {
   covers,
   hasName,
@@ -10,6 +9,7 @@ import {
   scopeOf,
 } from "../../../../src/base/model/scopes.ts";
 import { Shares, Tally } from "../../../../src/base/model/shares.ts";
+import { Prng } from "../../../support/prng.ts";
 import { seeds } from "../../../support/seeded.ts";
 
 const WORDS = ["a", "b", "aa", "ab", "ba"];

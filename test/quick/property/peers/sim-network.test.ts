@@ -2,9 +2,9 @@
 // messages from the first one on, in order per priority and without gaps.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { Transport } from "../../../../src/engine/replica/ports.ts";
 import { helloOf } from "../../../suites/transport.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { SimNetwork } from "../../../support/sim/network.ts";
 

@@ -2,7 +2,6 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { opened } from "../../../../src/base/model/batches/open.ts";
 import { isBatch } from "../../../../src/base/model/batches/whole.ts";
 import {
@@ -21,8 +20,9 @@ import {
 } from "../../../../src/engine/log/format/segment.ts";
 import { scanSegment } from "../../../../src/engine/log/format/segment-scan.ts";
 import { TailBuffer } from "../../../../src/engine/log/read/tail-buffer.ts";
-import { Batcher } from "../../../../src/engine/replica/batcher.ts";
+import { Batcher } from "../../../../src/engine/replica/entries/batcher.ts";
 import { SegmentBuilder } from "../../../support/log/segment-builder.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs } from "../../../support/seeded.ts";
 import { SimDirectory } from "../../../support/sim/directory.ts";
 import { simDisk } from "../../../support/sim/node.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { LogTime } from "../../../../src/engine/replica/log-clock.ts";
+import { LogTime } from "../../../../src/engine/replica/time/log-clock.ts";
 
 const YEAR_MS = 365 * 24 * 3600 * 1000;
 const jump = fc.oneof(fc.constant(0), fc.integer({ min: -YEAR_MS, max: YEAR_MS }));

@@ -6,7 +6,7 @@ import {
   EntryCallbacks,
   ProduceWaiters,
   WaitingReaders,
-} from "../../../../src/engine/replica/waiters.ts";
+} from "../../../../src/engine/replica/entries/waiters.ts";
 import { runs } from "../../../support/seeded.ts";
 
 test("the ring returns the same values as a list, also while it grows", () => {

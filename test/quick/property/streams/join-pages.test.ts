@@ -2,8 +2,8 @@
 // The join's own sizes are drawn small, so that a hundred records take the paths of millions.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { JOIN_SIZES } from "../../../../src/query/operators/join.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import {
   byArrival,

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { GroupTable } from "../../../../src/engine/topics/groups.ts";
 import { runs } from "../../../support/seeded.ts";
 

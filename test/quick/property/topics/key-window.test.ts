@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import type { Remembered } from "../../../../src/base/model/command-codec.ts";
 import { newRemembered } from "../../../../src/base/model/command-codec.ts";
 import { KeyWindow } from "../../../../src/engine/topics/mod.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteWriter, viewOf } from "../../../../src/base/lib/bytes.ts";
+import { ByteWriter, viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import { CommandCursor } from "../../../../src/base/model/command-codec.ts";
 import {
   newProducerState,

@@ -3,8 +3,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteWriter, viewOf } from "../../../../src/base/lib/bytes.ts";
-import { PrintSum } from "../../../../src/base/lib/checksum.ts";
+import { ByteWriter, viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
+import { PrintSum } from "../../../../src/base/lib/codecs/checksum.ts";
 import { cancelMarkRemoved, cancelMarkSet } from "../../../../src/base/model/cancel-mark.ts";
 import { CommandCursor, putCommand } from "../../../../src/base/model/command-codec.ts";
 import type { TrackedJob } from "../../../../src/base/model/queue.ts";
@@ -15,7 +15,7 @@ import {
   SETTLED,
 } from "../../../../src/base/model/queue-codec.ts";
 import { KvState } from "../../../../src/engine/kv/mod.ts";
-import { Applier } from "../../../../src/engine/replica/apply.ts";
+import { Applier } from "../../../../src/engine/replica/entries/apply.ts";
 import { type Queue, TopicsState } from "../../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../../support/log/derived-log.ts";
 import { runs } from "../../../support/seeded.ts";

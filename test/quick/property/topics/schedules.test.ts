@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { decodeText, encodeText } from "../../../../src/base/lib/bytes.ts";
-import { PrintSum } from "../../../../src/base/lib/checksum.ts";
+import { decodeText, encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { PrintSum } from "../../../../src/base/lib/codecs/checksum.ts";
 import { decodeRow, encodeRow } from "../../../../src/base/model/schedule.ts";
 import { ScheduleTable } from "../../../../src/engine/topics/schedules.ts";
 import { TOPICS_TUNING } from "../../../../src/engine/topics/tuning.ts";

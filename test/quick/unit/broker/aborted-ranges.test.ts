@@ -1,7 +1,6 @@
 // Aborted ranges are joined and freed, and their records stay hidden in every copy of the files that still has them.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { forgettableEndOf, NO_MARKS } from "../../../../src/base/model/compaction-marks.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import {
@@ -10,6 +9,7 @@ import {
   type TransactionRange,
 } from "../../../../src/base/model/transaction-commands.ts";
 import { Ranges } from "../../../../src/engine/topics/ranges.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";

@@ -1,7 +1,7 @@
 // The results of a batch as they are stored with its idempotency key.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { decodeResults, encodeResults } from "../../../../src/engine/broker/batch-results.ts";
 import { nextPartition } from "../../../../src/engine/broker/produce.ts";
 import { NO_SETTINGS } from "../../../../src/engine/topics/mod.ts";

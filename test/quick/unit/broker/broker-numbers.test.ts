@@ -1,7 +1,7 @@
 // The list of Kafka brokers: every node learns the numbers and addresses of all members that have a listener.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { KEYED_TABLE } from "../../../../src/base/model/keyed-commands.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";

@@ -1,7 +1,7 @@
 // A scheduled task that fails runs again with its schedule's next firing, and not beside it.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
 import { EMPTY_TRANSACTION } from "../../../../src/base/model/transaction.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";

@@ -1,8 +1,8 @@
 // Unused consumer groups expire by an entry of the log, and their memory is freed.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
-import { Histogram } from "../../../../src/base/lib/histogram.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { Histogram } from "../../../../src/base/lib/collections/histogram.ts";
 import { hourOf, hoursBetween } from "../../../../src/base/model/group-commands.ts";
 import { NodeProbe } from "../../../../src/engine/broker/mod.ts";
 import { problemsOfIdleGroups } from "../../../../src/server/monitor/reader-problems.ts";

@@ -1,7 +1,7 @@
 // Kafka's groups on the leader: rebalances, static members, limits, and positions that they share with HTTP consumers.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import type { Result } from "../../../../src/base/lib/result.ts";
 import type { Caller, JoinRequest } from "../../../../src/engine/broker/groups/classic-protocol.ts";
 import type { BrokerTuning } from "../../../../src/engine/broker/mod.ts";

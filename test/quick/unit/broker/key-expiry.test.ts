@@ -1,7 +1,7 @@
 // A key expires while the leader decides a transaction. All parts of the transaction must agree on whether it has.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import type { Transaction, TransactionOutcome } from "../../../../src/base/model/transaction.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

@@ -1,7 +1,7 @@
 // A listing of keys reads a limited number of keys per event loop pass (turn), even if it skips most of them.
 
 import { expect, test } from "bun:test";
-import { decodeText } from "../../../../src/base/lib/bytes.ts";
+import { decodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 
 /** Most keys that a key-value listing may read in one event loop pass: `listedPerStepMax`, plus the key at which it resumes. */

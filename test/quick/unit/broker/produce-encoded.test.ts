@@ -1,7 +1,7 @@
 // Batches of encoded records: the sequences of idempotent producers, when producers are forgotten, and time leads.
 
 import { describe, expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../../src/base/model/produce.ts";
 import { putRecord, recordSize } from "../../../../src/base/model/record.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";

@@ -1,7 +1,7 @@
 // Time limits, rates, pauses and discards of work queues, on a simulated node.
 
 import { describe, expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";
 

@@ -1,7 +1,7 @@
 // Cancellations run at the same time, and cost one mark wherever their job waits.
 
 import { describe, expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { COLLIDING, Jobs, QUEUE } from "../../../support/sim/jobs.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";
 

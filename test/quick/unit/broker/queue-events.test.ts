@@ -1,7 +1,7 @@
 // A work queue works after an event, and only then.
 
 import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { HandOut } from "../../../../src/engine/broker/queues/hand-out.ts";
 import { QueueCounts } from "../../../../src/engine/broker/queues/queue-counts.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";

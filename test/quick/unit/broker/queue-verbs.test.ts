@@ -1,8 +1,8 @@
 // Work queues keep dead jobs, merge and cancel jobs, limit their leases, and serve one request from several queues.
 
 import { describe, expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
-import { hash32 } from "../../../../src/base/lib/checksum.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { hash32 } from "../../../../src/base/lib/codecs/checksum.ts";
 import { COLLIDING, Jobs, QUEUE } from "../../../support/sim/jobs.ts";
 
 const ALL = { ...QUEUE, key: undefined, place: undefined, max: 1000, refusalOf: () => undefined };

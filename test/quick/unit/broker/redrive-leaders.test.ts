@@ -2,7 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import type { LetterFilter } from "../../../../src/engine/broker/queues/redrive.ts";
-import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
+import { decodePeer } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import { QUEUE } from "../../../support/sim/jobs.ts";
 import type { SimMember } from "../../../support/sim/member.ts";

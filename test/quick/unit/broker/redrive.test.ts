@@ -1,7 +1,7 @@
 // Redrives: a job goes back to the queue in which it died and to nobody else, once, with its bytes and headers.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { headerListOf, plainOf, textHeader } from "../../../../src/base/model/header-list.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
 import { readRecord } from "../../../../src/engine/broker/queues/record-range.ts";

@@ -1,7 +1,7 @@
 // Schedules on a simulated node: outages, refusals, replacements, and the memory of fired timers.
 
 import { expect, spyOn, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import type { Schedule, ScheduleChange, Timing } from "../../../../src/base/model/schedule.ts";

@@ -2,7 +2,7 @@
 // records.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const SMALL = {

@@ -1,7 +1,7 @@
 // Topics with settings, and records with traits: one entry for many topics, the feature level, time leads and retention.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { LEAD_MS_DEFAULT } from "../../../../src/base/model/keyed-commands.ts";
 import { traitsOf } from "../../../../src/base/model/record.ts";

@@ -1,9 +1,8 @@
 // The continuous backup of a simulated node with a compacted topic, whose passes rewrite the newest files of the log.
 
 import { expect, test } from "bun:test";
-import { silentLogger } from "../../../../src/base/lib/logger.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
+import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { StateHash } from "../../../../src/engine/broker/state-hash.ts";
 import { Backup } from "../../../../src/engine/bucket/backup/backup.ts";
 import { restoreFrom } from "../../../../src/engine/bucket/backup/restore.ts";
@@ -13,6 +12,7 @@ import {
   contentsOf,
   rangesOf,
 } from "../../../../src/engine/bucket/mod.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SIM_ZSTD, SimBucket } from "../../../support/sim/bucket.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";

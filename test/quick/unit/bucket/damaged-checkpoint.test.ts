@@ -1,7 +1,7 @@
 // A checkpoint that meets a damaged segment must not complete. It has already uploaded parts, which nothing else would delete.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { startBucket } from "../../../support/sim/bucket-node.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

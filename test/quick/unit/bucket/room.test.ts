@@ -1,7 +1,7 @@
 // What the leader does in the bucket for the room of other disks than its own.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { BucketCluster } from "../../../support/sim/bucket-cluster.ts";
 
 const KIB = 1 << 10;

@@ -5,7 +5,7 @@ import { expect, test } from "bun:test";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { loadConfig } from "../../../../src/base/config/mod.ts";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { withOwnToken } from "../../../../src/tools/cli/generated-token.ts";
 import { configOf } from "../../../../src/tools/cli/healthcheck.ts";
 import { parseArguments } from "../../../../src/tools/cli/parse.ts";

@@ -1,7 +1,7 @@
 // How the client finds the leader, what it repeats, and when it gives up.
 
 import { expect, spyOn, test } from "bun:test";
-import { Ayder, AyderError, Cluster } from "../../../../src/client/client/mod.ts";
+import { Ayder, AyderError, Cluster } from "../../../../src/client/mod.ts";
 
 type Node = (init: RequestInit) => Response | Promise<Response>;
 

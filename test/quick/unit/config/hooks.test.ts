@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { createHmac } from "node:crypto";
 import { type Hook, loadConfig, memoryPlanOf } from "../../../../src/base/config/mod.ts";
-import { decodeText, encodeText } from "../../../../src/base/lib/bytes.ts";
+import { decodeText, encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { eventOf } from "../../../../src/server/http/hooks/event.ts";
 import { claimsOf, signerOf } from "../../../../src/server/http/hooks/signatures.ts";
 import { HOOKS, SECRET, SIGNERS } from "../../../support/hooks.ts";

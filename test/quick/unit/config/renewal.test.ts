@@ -5,7 +5,7 @@ import { afterAll, beforeEach, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadConfig, Renewal } from "../../../../src/base/config/mod.ts";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { makeAuthority } from "../../../support/certificates/authority.ts";
 
 const authority = await makeAuthority(["node1", "node2"]);

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { insecureReason, loadConfig, Renewal } from "../../../../src/base/config/mod.ts";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 
 const SECRET = "the-secret-of-billing";
 const BILLING = { secret: SECRET, consume: ["orders"] };

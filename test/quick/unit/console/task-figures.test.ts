@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { causeOf } from "../../../../src/base/model/failure-cause.ts";
-import { PRIORITIES, refIn, refText } from "../../../../src/client/client/board/mod.ts";
+import { PRIORITIES, refIn, refText } from "../../../../src/client/board/mod.ts";
 import { pointsOf, sumOf } from "../../../../src/server/console/page/views/queues/samples.ts";
 import { QueueHistory } from "../../../../src/server/monitor/queue-history.ts";
 import { SEED } from "../../../support/seeded.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/base/config/mod.ts";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { ConnectionLimit } from "../../../../src/server/http/connection-limit.ts";
 
 /** A connection limit with a simulated listening socket. */

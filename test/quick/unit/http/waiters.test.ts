@@ -5,7 +5,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { limits } from "../../../../src/base/config/mod.ts";
-import { LoopTrace } from "../../../../src/base/lib/loop-trace.ts";
+import { LoopTrace } from "../../../../src/base/lib/runtime/loop-trace.ts";
 import { refuse } from "../../../../src/base/model/errors.ts";
 import { ALL_TOPICS } from "../../../../src/base/model/scopes.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";

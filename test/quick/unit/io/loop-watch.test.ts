@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { StillChecks } from "../../../../src/adapters/io/loop-watch.ts";
-import { LoopTrace, readLoop } from "../../../../src/base/lib/loop-trace.ts";
+import { LoopTrace, readLoop } from "../../../../src/base/lib/runtime/loop-trace.ts";
 
 const never = (): boolean => false;
 

@@ -1,7 +1,7 @@
 // An agenda returns what was woken or is due, once.
 
 import { expect, test } from "bun:test";
-import { Agenda } from "../../../../src/base/lib/agenda.ts";
+import { Agenda } from "../../../../src/base/lib/collections/agenda.ts";
 
 test("an agenda begins with all ids, and then has only those that are woken or due", () => {
   const agenda = new Agenda();

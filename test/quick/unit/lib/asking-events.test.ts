@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { EXIT_CODES } from "../../../../src/base/lib/fatal.ts";
-import { LOG_MESSAGES } from "../../../../src/base/lib/log-messages.ts";
-import { ASKING_EVENTS, createLogger, inFormat } from "../../../../src/base/lib/logger.ts";
+import { LOG_MESSAGES } from "../../../../src/base/lib/runtime/log-messages.ts";
+import { ASKING_EVENTS, createLogger, inFormat } from "../../../../src/base/lib/runtime/logger.ts";
 
 const page = await Bun.file("docs/operating/recovery.md").text();
 

@@ -12,7 +12,7 @@ import {
   putU64,
   sameBytes,
   viewOf,
-} from "../../../../src/base/lib/bytes.ts";
+} from "../../../../src/base/lib/codecs/bytes.ts";
 
 test.each([0, 1, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1])(
   "%d is written and read as 64 bits",

@@ -1,8 +1,8 @@
 // Checksums of data in several parts, and fingerprints that identify requests.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
-import { crc32, Fingerprint, hash32 } from "../../../../src/base/lib/checksum.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { crc32, Fingerprint, hash32 } from "../../../../src/base/lib/codecs/checksum.ts";
 
 test("crc32() returns the IEEE checksum, and can continue from an earlier one", () => {
   const text = encodeText("123456789");

@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { Collector } from "../../../../src/base/lib/collector.ts";
-import { privateBytesReader } from "../../../../src/base/lib/process-memory.ts";
+import { Collector } from "../../../../src/base/lib/runtime/collector.ts";
+import { privateBytesReader } from "../../../../src/base/lib/runtime/process-memory.ts";
 
 const MIB = 1 << 20;
 

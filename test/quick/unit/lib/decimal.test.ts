@@ -2,8 +2,8 @@
 // JavaScript.
 
 import { describe, expect, test } from "bun:test";
-import { Decimal, exactNumber } from "../../../../src/base/lib/decimal.ts";
-import { parseExactJson, writeJson } from "../../../../src/base/lib/json.ts";
+import { parseExactJson, writeJson } from "../../../../src/base/lib/json/json.ts";
+import { Decimal, exactNumber } from "../../../../src/base/lib/text/decimal.ts";
 import { ExactSum } from "../../../../src/query/operators/exact-sum.ts";
 
 /** Parses a decimal number that must be valid, and returns the type and the text of the result. */

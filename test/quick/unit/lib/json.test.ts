@@ -6,7 +6,7 @@ import {
   jsonErrorAt,
   parseJson,
   writeJson,
-} from "../../../../src/base/lib/json.ts";
+} from "../../../../src/base/lib/json/json.ts";
 
 describe("parseJson()", () => {
   const cases: [string, unknown][] = [

@@ -1,7 +1,7 @@
 // Periodic work on a shared timer, with a simulated clock.
 
 import { afterEach, beforeEach, expect, jest, spyOn, test } from "bun:test";
-import { sharedTimer } from "../../../../src/base/lib/periodic.ts";
+import { sharedTimer } from "../../../../src/base/lib/runtime/periodic.ts";
 
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => {

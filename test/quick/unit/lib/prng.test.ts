@@ -1,7 +1,7 @@
 // The random number generator of the simulations: reproducible, evenly distributed, and with independent forks.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 
 const draw = (prng: Prng, count: number): number[] =>
   Array.from({ length: count }, () => prng.u32());

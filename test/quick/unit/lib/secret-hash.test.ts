@@ -1,7 +1,7 @@
 // The hash function for tables whose keys clients can choose.
 
 import { expect, test } from "bun:test";
-import { secretHash } from "../../../../src/base/lib/secret-hash.ts";
+import { secretHash } from "../../../../src/base/lib/collections/secret-hash.ts";
 
 const KEY = [0x03_02_01_00, 0x07_06_05_04] as const;
 

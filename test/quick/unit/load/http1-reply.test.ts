@@ -1,7 +1,7 @@
 // The parser of HTTP/1.1 replies reads every kind of framing, regardless of how the network divides the bytes.
 
 import { expect, test } from "bun:test";
-import { Http1Reply } from "../../../../src/base/lib/http1-reply.ts";
+import { Http1Reply } from "../../../../src/base/lib/codecs/http1-reply.ts";
 
 interface Seen {
   status: number;

@@ -1,7 +1,7 @@
 // Backups of a partly damaged log contain all valid records, and list the missing ones.
 
 import { expect, test } from "bun:test";
-import { viewOf } from "../../../../src/base/lib/bytes.ts";
+import { viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import { backupOf } from "../../../../src/engine/log/backup/directory-backup.ts";
 import type { StoredBackup } from "../../../../src/engine/log/backup/reader.ts";
 import { readParts } from "../../../../src/engine/log/backup/reader.ts";

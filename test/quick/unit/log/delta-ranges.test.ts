@@ -1,8 +1,7 @@
 // Tests the delta of a segment whose keys outgrow their memory, and are collected range by range.
 
 import { expect, test } from "bun:test";
-import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import {
   CommandCursor,
   newRemembered,
@@ -30,6 +29,7 @@ import { KeyItems } from "../../../../src/engine/log/state/key-items.ts";
 import { RangedItems } from "../../../../src/engine/log/state/ranged-items.ts";
 import { StateFileWriter } from "../../../../src/engine/log/state/state-file.ts";
 import { CLUSTER_ID, SegmentBuilder } from "../../../support/log/segment-builder.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimDirectory } from "../../../support/sim/directory.ts";
 
 const newFiles = (): SimDirectory => new SimDirectory(new Prng(1), 4096, 2 ** 30);

@@ -2,7 +2,7 @@
 // segments. Loading them must restore the same state as applying the log entries.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import {
   newRemembered,
   putCommand,

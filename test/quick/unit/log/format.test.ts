@@ -1,8 +1,8 @@
 // The format of segments: everything is read as it was written, and all invalid data is refused.
 
 import { describe, expect, test } from "bun:test";
-import { viewOf } from "../../../../src/base/lib/bytes.ts";
-import { crc32 } from "../../../../src/base/lib/checksum.ts";
+import { viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
+import { crc32 } from "../../../../src/base/lib/codecs/checksum.ts";
 import { putCommand } from "../../../../src/base/model/command-codec.ts";
 import { fileName, parseFileName } from "../../../../src/engine/log/format/files.ts";
 import {

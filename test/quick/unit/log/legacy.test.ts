@@ -3,7 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { isPlaceholder } from "../../../../src/engine/log/legacy.ts";
-import { Elections } from "../../../../src/engine/replica/elections.ts";
+import { Elections } from "../../../../src/engine/replica/leader/elections.ts";
 import { diskOf } from "../../../releases/disk.ts";
 import { loadFixture } from "../../../releases/fixture.ts";
 import { diskWith } from "../../../releases/in-process.ts";

@@ -2,7 +2,6 @@
 
 import { describe, expect, test } from "bun:test";
 import { FatalError } from "../../../../src/base/lib/fatal.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { aloneAs } from "../../../../src/base/model/cluster.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import {
@@ -33,6 +32,7 @@ import {
   type EntryParts,
   SegmentBuilder,
 } from "../../../support/log/segment-builder.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimCrash, SimDirectory } from "../../../support/sim/directory.ts";
 
 const EMPTY: EntryParts = {};

@@ -1,7 +1,7 @@
 // After a repair that cuts the log, nothing deletes by an outdated setting, and the report names all that is gone.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { withDueTime } from "../../../../src/base/model/due-time.ts";
 import { textHeader } from "../../../../src/base/model/header-list.ts";
 import { KEYED_TABLE, topicConfigured } from "../../../../src/base/model/keyed-commands.ts";

@@ -2,8 +2,7 @@
 // write headers (frames) contain.
 
 import { describe, expect, test } from "bun:test";
-import { viewOf } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { viewOf } from "../../../../src/base/lib/codecs/bytes.ts";
 import { FRAME_BYTES, SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
 import {
   findMarks,
@@ -17,6 +16,7 @@ import {
   type EntryParts,
   SegmentBuilder,
 } from "../../../support/log/segment-builder.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimDirectory } from "../../../support/sim/directory.ts";
 
 const record = (bytes: number, baseOffset: number): EntryParts => ({

@@ -2,8 +2,7 @@
 // detected.
 
 import { describe, expect, test } from "bun:test";
-import { ByteWriter } from "../../../../src/base/lib/bytes.ts";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { ByteWriter } from "../../../../src/base/lib/codecs/bytes.ts";
 import { putCommand } from "../../../../src/base/model/command-codec.ts";
 import {
   decodeChecked,
@@ -16,6 +15,7 @@ import {
 import { StateFileReader, StateFileWriter } from "../../../../src/engine/log/state/state-file.ts";
 import { HARD_STATE } from "../../../support/log/log-directory.ts";
 import { CLUSTER_ID } from "../../../support/log/segment-builder.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SimDirectory } from "../../../support/sim/directory.ts";
 
 const HEADER = {

@@ -2,10 +2,10 @@
 // deleted.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { backupOf } from "../../../../src/engine/log/backup/directory-backup.ts";
 import { StoredTopic } from "../../../../src/engine/log/backup/stored-topic.ts";
 import { openBackup } from "../../../../src/engine/log/backup/verify.ts";
+import { Prng } from "../../../support/prng.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 

@@ -1,8 +1,8 @@
 // The manual's search goes by whole words, stems and synonyms, and takes any text.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
 import { search } from "../../../../src/server/manual/search.ts";
+import { Prng } from "../../../support/prng.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 
 const linksOf = (query: string) => search(query).map(({ link }) => link);

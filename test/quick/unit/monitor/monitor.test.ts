@@ -1,7 +1,7 @@
 // Tests the monitor on a simulated node, with time in the hands of the test.
 
 import { expect, test } from "bun:test";
-import { Histogram } from "../../../../src/base/lib/histogram.ts";
+import { Histogram } from "../../../../src/base/lib/collections/histogram.ts";
 import { isVitals } from "../../../../src/base/model/vitals.ts";
 import { anchor } from "../../../../src/server/manual/anchor.ts";
 import { MANUAL } from "../../../../src/server/manual/mod.ts";

@@ -1,8 +1,8 @@
 // Groups that never commit, and jobs that do not move, as the monitors of simulated nodes find them.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
-import { Histogram } from "../../../../src/base/lib/histogram.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
+import { Histogram } from "../../../../src/base/lib/collections/histogram.ts";
 import type { QueueSettings, Settlement } from "../../../../src/base/model/queue.ts";
 import { type Broker, NodeProbe } from "../../../../src/engine/broker/mod.ts";
 import { Monitor } from "../../../../src/server/monitor/mod.ts";

@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { retryMs } from "../../../../src/adapters/peers/peer.ts";
-import { Complaints } from "../../../../src/base/lib/complaints.ts";
-import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { Complaints } from "../../../../src/base/lib/runtime/complaints.ts";
+import { createLogger } from "../../../../src/base/lib/runtime/logger.ts";
 
 test("retryMs() doubles from 50 ms to 1 s, with a random reduction of up to one half", () => {
   expect([0, 1, 2, 3, 4, 5, 6, 1000].map((attempt) => retryMs(attempt, 0))).toEqual([

@@ -1,7 +1,7 @@
 // A query process follows the registry's topic while that changes.
 
 import { expect, test } from "bun:test";
-import { ByteWriter } from "../../../../src/base/lib/bytes.ts";
+import { ByteWriter } from "../../../../src/base/lib/codecs/bytes.ts";
 import { putRecord } from "../../../../src/base/model/record.ts";
 import { openRegistry } from "../../../../src/query/runner/child/registry-topic.ts";
 import { putSlice } from "../../../../src/query/runner/record-chunk.ts";

@@ -5,7 +5,7 @@ import { expect, test } from "bun:test";
 import type { Result } from "../../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../../src/base/model/errors.ts";
 import { partitionKey } from "../../../../src/engine/log/mod.ts";
-import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
+import { decodePeer } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { clusterWithTopic, SimCluster } from "../../../support/sim/cluster.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import type { SimMember } from "../../../support/sim/member.ts";

@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import type { Delivery } from "../../../../src/engine/replica/mod.ts";
-import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
+import { decodePeer } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { clusterWithTopic, SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 

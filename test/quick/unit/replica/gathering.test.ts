@@ -1,7 +1,7 @@
 // Group commit: a disk write waits while more requests are arriving, but no longer.
 
 import { expect, test } from "bun:test";
-import { Gathering } from "../../../../src/engine/replica/writes.ts";
+import { Gathering } from "../../../../src/engine/replica/entries/writes.ts";
 import { TestClock } from "../../../support/sim/node.ts";
 
 /** Counts event loop iterations until the disk write starts. `arriving` is the number of new requests in each. */

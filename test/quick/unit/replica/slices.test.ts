@@ -1,7 +1,7 @@
 // When the slices of periodic work run.
 
 import { expect, test } from "bun:test";
-import { Slices } from "../../../../src/engine/replica/slices.ts";
+import { Slices } from "../../../../src/engine/replica/maintenance/slices.ts";
 
 /** Slices with three parts that take 0.125 ms each. */
 function withParts() {

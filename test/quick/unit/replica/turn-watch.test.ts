@@ -1,9 +1,9 @@
 // Tests that passes (turns) of the event loop that take too long are logged, at a limited rate.
 
 import { expect, test } from "bun:test";
-import type { Logger } from "../../../../src/base/lib/logger.ts";
+import type { Logger } from "../../../../src/base/lib/runtime/logger.ts";
+import { TurnWatch } from "../../../../src/engine/replica/time/turn-watch.ts";
 import { REPLICA_TUNING } from "../../../../src/engine/replica/tuning.ts";
-import { TurnWatch } from "../../../../src/engine/replica/turn-watch.ts";
 import { TestClock } from "../../../support/sim/node.ts";
 
 test("a turn that exceeds its budget is logged with its longest part, at most once in ten seconds", () => {

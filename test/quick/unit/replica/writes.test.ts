@@ -2,7 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { InvariantError } from "../../../../src/base/lib/assert.ts";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { CHUNK_COMMAND_BYTES, encodeCommand } from "../../../../src/base/model/command-codec.ts";
 import { emptyEncodedBatch, requestFor } from "../../../../src/base/model/produce.ts";
 import { Batcher } from "../../../../src/engine/replica/mod.ts";

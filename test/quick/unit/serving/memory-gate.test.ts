@@ -3,8 +3,8 @@
 import { expect, spyOn, test } from "bun:test";
 import { deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { loadConfig } from "../../../../src/base/config/mod.ts";
-import { silentLogger } from "../../../../src/base/lib/logger.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
+import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { unpackBody } from "../../../../src/server/http/body/read-body.ts";

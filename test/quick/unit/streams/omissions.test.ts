@@ -1,7 +1,7 @@
 // Queries and joins leave out no record by accident, and say so when they leave out many.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../../src/base/lib/prng.ts";
+import { Prng } from "../../../support/prng.ts";
 import { SEED } from "../../../support/seeded.ts";
 import { joinSpec, runJoin, runQuery, timed, WIDE } from "../../../support/streams/run.ts";
 

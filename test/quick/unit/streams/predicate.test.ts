@@ -1,7 +1,7 @@
 // Tests the filters of queries: every operator with every type of value, including missing fields and null, and the refused conditions.
 
 import { describe, expect, test } from "bun:test";
-import { parseExactJson } from "../../../../src/base/lib/json.ts";
+import { parseExactJson } from "../../../../src/base/lib/json/json.ts";
 import type { Fields, Value } from "../../../../src/query/operators/compare.ts";
 import { type Condition, compileFilter } from "../../../../src/query/operators/predicate.ts";
 import { recordOf } from "../../../support/streams/run.ts";

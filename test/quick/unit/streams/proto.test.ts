@@ -4,7 +4,7 @@ import { describe, expect, test } from "bun:test";
 import { create, toBinary, toJson } from "@bufbuild/protobuf";
 import { DurationSchema, FieldMaskSchema, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import protobuf from "protobufjs";
-import { writeJson } from "../../../../src/base/lib/json.ts";
+import { writeJson } from "../../../../src/base/lib/json/json.ts";
 import { registeredProto } from "../../../../src/query/operators/decode/proto.ts";
 import { type DecodeSpec, decodeOne, makeDecoders } from "../../../support/streams/inflate.ts";
 

@@ -1,7 +1,7 @@
 // Tests how queries parse timestamps in record fields, compared with JavaScript's `Date`.
 
 import { describe, expect, test } from "bun:test";
-import { timeInText } from "../../../../src/base/lib/time-text.ts";
+import { timeInText } from "../../../../src/base/lib/text/time-text.ts";
 import { isoDay, isoMoment, timeOf } from "../../../../src/query/operators/time.ts";
 
 const MAY = Date.UTC(2024, 4, 1, 10);

@@ -1,7 +1,7 @@
 // Which retention rule applies to a partition. Also name validation and key partitioning, which must never change.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../../src/base/lib/bytes.ts";
+import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { choosePartition, isName } from "../../../../src/engine/topics/names.ts";
 import { effectiveRule } from "../../../../src/engine/topics/retention.ts";
 

@@ -1,7 +1,7 @@
 // Decides what a name means that no loaded record has: a mistake, or a field that is null in this part of the topic.
 
-import { nearField } from "../../../../base/lib/nearest.ts";
-import { written } from "../../../../base/lib/sql-name.ts";
+import { nearField } from "../../../../base/lib/text/nearest.ts";
+import { written } from "../../../../base/lib/text/sql-name.ts";
 import type { Refused } from "../refused.ts";
 import type { TableLoader } from "./load.ts";
 import type { Shape } from "./shape.ts";

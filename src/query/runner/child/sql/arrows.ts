@@ -1,7 +1,7 @@
 // The one departure from DuckDB's dialect: `value->>'path'` with a constant path has the type of its values. DuckDB's own
 // operator gives text, which sorts 120 before 40.
 
-import { written } from "../../../../base/lib/sql-name.ts";
+import { written } from "../../../../base/lib/text/sql-name.ts";
 import { absent, mayLack } from "./absent.ts";
 import { checkOrder, mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
 import type { Macros } from "./functions.ts";

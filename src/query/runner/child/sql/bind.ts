@@ -3,7 +3,7 @@
 // A table that has no rows, or only a part of its topic, can lack a field that the statement names. Only the binder knows which
 // names those are, and what it would accept for them, so each of its complaints adds or retypes a column of nulls.
 
-import { written } from "../../../../base/lib/sql-name.ts";
+import { written } from "../../../../base/lib/text/sql-name.ts";
 import { Refused } from "../refused.ts";
 import { absent, mayLack } from "./absent.ts";
 import { typeArrows } from "./arrows.ts";

@@ -2,7 +2,7 @@
 
 import { dlopen, type FFIFunction, JSCallback, type Pointer, ptr } from "bun:ffi";
 import { fullGC } from "bun:jsc";
-import { encodeText } from "../../../../base/lib/bytes.ts";
+import { encodeText } from "../../../../base/lib/codecs/bytes.ts";
 import { type Refusal, refuse } from "../../../../base/model/errors.ts";
 import { type SqlEngine, statementTooLarge } from "../../sql-request.ts";
 import { Refused } from "../refused.ts";

@@ -1,6 +1,6 @@
 // Gives a field the type that keeps all of its values, or refuses the statement that needs a type where there is none.
 
-import { quoted, written } from "../../../../base/lib/sql-name.ts";
+import { quoted, written } from "../../../../base/lib/text/sql-name.ts";
 import { type DeclaredField, toNumber, toTime } from "../../../operators/mod.ts";
 import { absent, mayLack } from "./absent.ts";
 import type { TableLoader } from "./load.ts";

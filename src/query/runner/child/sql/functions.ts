@@ -1,7 +1,7 @@
 // The functions that statements have beyond DuckDB's own, and those that rewritten statements call.
 
-import { decodeText, encodeText } from "../../../../base/lib/bytes.ts";
-import { JsonScanner } from "../../../../base/lib/json-scanner.ts";
+import { decodeText, encodeText } from "../../../../base/lib/codecs/bytes.ts";
+import { JsonScanner } from "../../../../base/lib/json/json-scanner.ts";
 import { toNumber, toTime } from "../../../operators/mod.ts";
 import type { Database } from "./duckdb.ts";
 import { HALF_PAIR, withoutMark } from "./stage.ts";

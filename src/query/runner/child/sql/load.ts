@@ -1,8 +1,8 @@
 // Fetches the records of a topic from the node, decodes them, and stages what a statement needs of them.
 
-import { encodeText } from "../../../../base/lib/bytes.ts";
-import { Decimal } from "../../../../base/lib/decimal.ts";
-import { type Json, writeJson } from "../../../../base/lib/json.ts";
+import { encodeText } from "../../../../base/lib/codecs/bytes.ts";
+import { type Json, writeJson } from "../../../../base/lib/json/json.ts";
+import { Decimal } from "../../../../base/lib/text/decimal.ts";
 import { headerObjectOf, listedHeadersOf } from "../../../../base/model/header-list.ts";
 import { RecordCursor } from "../../../../base/model/record.ts";
 import type { DeclaredField } from "../../../operators/mod.ts";

@@ -1,8 +1,8 @@
 // Turns the text of a statement into a syntax tree. Before that, DuckDB's own tokens settle what its grammar would not:
 // `at` and `offset` as names, `:name` as a parameter, and that `->>'a'` binds more tightly than any operator.
 
-import { decodeText, encodeText } from "../../../../base/lib/bytes.ts";
-import { writeJson } from "../../../../base/lib/json.ts";
+import { decodeText, encodeText } from "../../../../base/lib/codecs/bytes.ts";
+import { writeJson } from "../../../../base/lib/json/json.ts";
 import type { SqlRequest } from "../../sql-request.ts";
 import type { Database } from "./duckdb.ts";
 import { constant, contains, folded, invalid, type Node, replace, stringOf, walk } from "./tree.ts";

@@ -5,8 +5,8 @@
 // 3. `bind` derives types from that, and the tree becomes text again.
 // 4. The rows go to the node as DuckDB computes them.
 
-import { type Json, writeJson } from "../../../../base/lib/json.ts";
-import { skippedNotes } from "../../../../base/lib/skipped-notes.ts";
+import { type Json, writeJson } from "../../../../base/lib/json/json.ts";
+import { skippedNotes } from "../../../../base/lib/text/skipped-notes.ts";
 import type { Coverage } from "../../messages.ts";
 import type { SqlEngine, SqlRequest, TableSource } from "../../sql-request.ts";
 import type { NodeChannel } from "../node-channel.ts";

@@ -1,13 +1,13 @@
 // What all values of a field have in common. Only this decides a column's type, so it notes whatever a type could lose.
 
-import { encodeText } from "../../../../base/lib/bytes.ts";
-import { exactNumber } from "../../../../base/lib/decimal.ts";
+import { encodeText } from "../../../../base/lib/codecs/bytes.ts";
 import {
   type JsonScanner,
   OPEN_LIST,
   OPEN_OBJECT,
   QUOTE,
-} from "../../../../base/lib/json-scanner.ts";
+} from "../../../../base/lib/json/json-scanner.ts";
+import { exactNumber } from "../../../../base/lib/text/decimal.ts";
 import { folded } from "./tree.ts";
 
 /** The kinds of values, as bits. */

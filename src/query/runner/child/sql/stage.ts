@@ -2,7 +2,7 @@
 // field that it needs, because types are known only after the last record. DuckDB moves it to the disk as memory runs out.
 
 import { isUtf8 } from "node:buffer";
-import { JsonScanner, OPEN_LIST, OPEN_OBJECT } from "../../../../base/lib/json-scanner.ts";
+import { JsonScanner, OPEN_LIST, OPEN_OBJECT } from "../../../../base/lib/json/json-scanner.ts";
 import { type Appender, type Database, STAGE } from "./duckdb.ts";
 import { type Interest, type Member, Shape } from "./shape.ts";
 import { ColumnBuffer, VECTOR_ROWS } from "./vectors.ts";

@@ -1,6 +1,6 @@
 // The view that gives a staged table its name, and each column its name and its type.
 
-import { quoted } from "../../../../base/lib/sql-name.ts";
+import { quoted } from "../../../../base/lib/text/sql-name.ts";
 import { distinctNames } from "../row-writer.ts";
 import { STAGE } from "./duckdb.ts";
 import { type FieldType, FieldTypes, kindsOf, type Structure, stepOf } from "./field-types.ts";

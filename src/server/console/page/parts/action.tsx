@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { Call } from "../../../../client/client/mod.ts";
+import type { Call } from "../../../../client/mod.ts";
 import { refreshAll } from "../loading.ts";
 import { unmarked, withNames } from "../names.ts";
 import { ask, type Fields, wordsOf } from "../node.ts";

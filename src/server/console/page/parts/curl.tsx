@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Call } from "../../../../client/client/mod.ts";
+import type { Call } from "../../../../client/mod.ts";
 import { curlOf, wordsOf } from "../node.ts";
 import { Icon } from "./icon.tsx";
 

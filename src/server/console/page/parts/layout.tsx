@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useContext, useEffect } from "preact/hooks";
-import type { Call } from "../../../../client/client/mod.ts";
+import type { Call } from "../../../../client/mod.ts";
 import type { Loaded } from "../loading.ts";
 import { withNames } from "../names.ts";
 import { codeOf, wordsOf } from "../node.ts";

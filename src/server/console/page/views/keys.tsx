@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { KV_TTL_MS_MAX } from "../../../../base/model/kv.ts";
-import type { Call } from "../../../../client/client/mod.ts";
+import type { Call } from "../../../../client/mod.ts";
 import { type Address, go, href } from "../address.ts";
 import { counted, duration, size, whole } from "../format.ts";
 import { type Loaded, useLoaded, useReply } from "../loading.ts";

@@ -1,7 +1,7 @@
 // Expands the body of an export into records, within the limits of memory and beside the node's other work.
 
-import { relieveMemory } from "../../../../base/lib/collector.ts";
 import { fail, type Result, succeed } from "../../../../base/lib/result.ts";
+import { relieveMemory } from "../../../../base/lib/runtime/collector.ts";
 import { type Refusal, refuse } from "../../../../base/model/errors.ts";
 import { LARGE_BYTES } from "../../../serving/mod.ts";
 import type { HttpServices } from "../../services.ts";

@@ -2,7 +2,12 @@
 // All methods throw if the body is malformed.
 
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
-import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../../base/lib/json-scanner.ts";
+import {
+  JsonScanner,
+  OPEN_LIST,
+  OPEN_OBJECT,
+  QUOTE,
+} from "../../../../base/lib/json/json-scanner.ts";
 import type { Field, Kind, Message } from "./messages.ts";
 
 /** A message that is being read. */

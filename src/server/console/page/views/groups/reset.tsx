@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { counted, recordsIn } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";
 import { named } from "../../names.ts";

@@ -1,7 +1,7 @@
 // The nodes and the busiest topics, as the overview lists them.
 
 import type { VNode } from "preact";
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { href } from "../../address.ts";
 import { counted, moment, short, size } from "../../format.ts";
 import type { Fields } from "../../node.ts";

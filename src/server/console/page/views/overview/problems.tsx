@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { setOfQueue } from "../../../../../client/client/board/mod.ts";
+import { setOfQueue } from "../../../../../client/board/mod.ts";
 import { href } from "../../address.ts";
 import { allGroups } from "../../groups.ts";
 import { type Loaded, useLoaded, useReply } from "../../loading.ts";

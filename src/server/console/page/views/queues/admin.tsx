@@ -1,7 +1,7 @@
 // Administers a queue: shows its limits, pauses and resumes it or a key, and discards or cancels jobs.
 
 import type { VNode } from "preact";
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { href } from "../../address.ts";
 import { counted, inWords, whole } from "../../format.ts";
 import { named } from "../../names.ts";

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, relative, whole, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
-import { setOfQueue } from "../../../../../client/client/board/mod.ts";
+import { setOfQueue } from "../../../../../client/board/mod.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, size, whole, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";

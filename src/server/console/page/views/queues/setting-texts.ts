@@ -1,6 +1,6 @@
 // Turns the settings of a queue into the texts of a form, and edited texts into a request.
 
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { withJson } from "../../node.ts";
 import type { Values } from "../../parts/action.tsx";
 import type { Labels } from "../../refusals.ts";

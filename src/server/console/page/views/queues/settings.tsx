@@ -2,8 +2,8 @@
 
 import { type ComponentProps, createContext, type VNode } from "preact";
 import { useContext, useRef, useState } from "preact/hooks";
-import { setOfQueue } from "../../../../../client/client/board/mod.ts";
-import type { Call } from "../../../../../client/client/mod.ts";
+import { setOfQueue } from "../../../../../client/board/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { go } from "../../address.ts";
 import { counted } from "../../format.ts";
 import { named } from "../../names.ts";

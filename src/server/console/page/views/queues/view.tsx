@@ -1,7 +1,7 @@
 // The work queues of all topics, with their counts.
 
 import type { VNode } from "preact";
-import { GROUP, setOfQueue, setsIn, TABS } from "../../../../../client/client/board/mod.ts";
+import { GROUP, setOfQueue, setsIn, TABS } from "../../../../../client/board/mod.ts";
 import { type Address, href } from "../../address.ts";
 import { counted, whole } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";

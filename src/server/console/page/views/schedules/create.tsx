@@ -2,8 +2,8 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { durationMs } from "../../../../../base/lib/duration.ts";
-import type { Call } from "../../../../../client/client/mod.ts";
+import { durationMs } from "../../../../../base/lib/text/duration.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { zonedMoment } from "../../format.ts";
 import { named } from "../../names.ts";
 import { path, withJson } from "../../node.ts";

@@ -1,6 +1,6 @@
 // The table that a statement returns.
 
-import type { Decimal } from "../../../../../base/lib/decimal.ts";
+import type { Decimal } from "../../../../../base/lib/text/decimal.ts";
 
 /** A value of a result. */
 export type Cell = string | number | bigint | Decimal | null;

@@ -1,8 +1,8 @@
 // Runs a statement for the SQL view. A result can have millions of rows, so only its beginning is read.
 
-import { Decimal } from "../../../../../base/lib/decimal.ts";
-import { type Json, parseExactJson, writeExactJson } from "../../../../../base/lib/json.ts";
-import { AyderError, type Call } from "../../../../../client/client/mod.ts";
+import { type Json, parseExactJson, writeExactJson } from "../../../../../base/lib/json/json.ts";
+import { Decimal } from "../../../../../base/lib/text/decimal.ts";
+import { AyderError, type Call } from "../../../../../client/mod.ts";
 import { ayder, type Fields } from "../../node.ts";
 import type { SqlReply } from "../../replies.ts";
 import type { Cell, Rows } from "./rows.ts";

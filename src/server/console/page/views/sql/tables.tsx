@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { written } from "../../../../../base/lib/sql-name.ts";
+import { written } from "../../../../../base/lib/text/sql-name.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, queryOf, withJson } from "../../node.ts";
 import { Search } from "../../parts/field.tsx";

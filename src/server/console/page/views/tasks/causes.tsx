@@ -2,12 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import {
-  type Cause,
-  type Causes,
-  isBusy,
-  searchCauses,
-} from "../../../../../client/client/board/mod.ts";
+import { type Cause, type Causes, isBusy, searchCauses } from "../../../../../client/board/mod.ts";
 import { href } from "../../address.ts";
 import { counted, whole } from "../../format.ts";
 import { ayder, codeOf } from "../../node.ts";

@@ -7,7 +7,7 @@ import {
   refText,
   type SetSummary,
   type TaskRef,
-} from "../../../../../client/client/board/mod.ts";
+} from "../../../../../client/board/mod.ts";
 import { href } from "../../address.ts";
 import { Badge, type Tone } from "../../parts/layout.tsx";
 

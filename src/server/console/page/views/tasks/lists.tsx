@@ -13,7 +13,7 @@ import {
   searchTimers,
   type Tab,
   type TaskFilter,
-} from "../../../../../client/client/board/mod.ts";
+} from "../../../../../client/board/mod.ts";
 import { type Address, href } from "../../address.ts";
 import { counted, inWords } from "../../format.ts";
 import { named } from "../../names.ts";

@@ -1,7 +1,7 @@
 // Runs a search in steps, shows what it has so far, and repeats it the more rarely the longer it takes.
 
 import { useState } from "preact/hooks";
-import type { Found, Progress } from "../../../../../client/client/board/mod.ts";
+import type { Found, Progress } from "../../../../../client/board/mod.ts";
 import { whole } from "../../format.ts";
 import { type Loaded, useLoaded } from "../../loading.ts";
 

@@ -10,7 +10,7 @@ import {
   TABS,
   type Tab,
   type TaskFilter,
-} from "../../../../../client/client/board/mod.ts";
+} from "../../../../../client/board/mod.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, duration, short, whole } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";

@@ -9,7 +9,7 @@ import {
   sendText,
   type TaskDetail,
   type TaskRef,
-} from "../../../../../client/client/board/mod.ts";
+} from "../../../../../client/board/mod.ts";
 import { href } from "../../address.ts";
 import { indented, isJson } from "../../exact-json.ts";
 import { relative, zonedMoment } from "../../format.ts";

@@ -16,7 +16,7 @@ import {
   retryCauses,
   retryTask,
   type SetSummary,
-} from "../../../../../client/client/board/mod.ts";
+} from "../../../../../client/board/mod.ts";
 import { counted, whole } from "../../format.ts";
 import { refreshAll } from "../../loading.ts";
 import { named } from "../../names.ts";

@@ -1,12 +1,7 @@
 // The sets of tasks, with their counts.
 
 import type { VNode } from "preact";
-import {
-  listSets,
-  refIn,
-  type SetSummary,
-  setsPath,
-} from "../../../../../client/client/board/mod.ts";
+import { listSets, refIn, type SetSummary, setsPath } from "../../../../../client/board/mod.ts";
 import { type Address, href } from "../../address.ts";
 import { duration, short, whole } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";

@@ -1,7 +1,7 @@
 // The list of topics, a page at a time, and the form that creates one.
 
 import type { VNode } from "preact";
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, inWords, short, size, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";

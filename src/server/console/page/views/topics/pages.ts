@@ -1,7 +1,7 @@
 // Loads the messages that a topic's view shows: one page, which may take several calls of a search, or the newest as they arrive.
 
-import { isFramed } from "../../../../../base/lib/framing.ts";
-import type { Call } from "../../../../../client/client/mod.ts";
+import { isFramed } from "../../../../../base/lib/codecs/framing.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { ask, path, type Query, queryOf, wordsOf } from "../../node.ts";
 import type { MessageReply, MessagesReply } from "../../replies.ts";
 

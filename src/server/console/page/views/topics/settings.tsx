@@ -1,7 +1,7 @@
 // The settings of a topic: retention, partitions, the settings under Kafka's names, and its deletion.
 
 import type { VNode } from "preact";
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { counted, inWords, recordsIn, size } from "../../format.ts";
 import { named } from "../../names.ts";
 import { ask, type Fields, path, withJson } from "../../node.ts";

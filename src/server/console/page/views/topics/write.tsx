@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { Call } from "../../../../../client/client/mod.ts";
+import type { Call } from "../../../../../client/mod.ts";
 import { refreshAll } from "../../loading.ts";
 import { named } from "../../names.ts";
 import { ask, type Fields, path, queryOf } from "../../node.ts";

@@ -9,7 +9,7 @@ export const OPEN_LIST = 91;
 export const OPEN_OBJECT = 123;
 export const COMMA = 44;
 export const BACKSLASH = 92;
-const COLON = 58;
+export const COLON = 58;
 /** `]` and `}` lie this far after `[` and `{`. */
 export const TO_CLOSE = 2;
 const END = -1;
@@ -234,4 +234,5 @@ export class JsonScanner {
   }
 }
 
-const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;
+/** Whether a byte is a decimal digit. */
+export const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;

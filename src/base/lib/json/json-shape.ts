@@ -1,5 +1,8 @@
 // Measures JSON in its bytes, without allocating: the time and memory of parsing follow the number of values, not the size.
 // It does not validate. For invalid JSON the figures cover at least the part that a parser reads before it fails.
+// It has its own loop, because every JSON request passes it: a call of `JsonWalker` for each token takes twice as long.
+
+import { BACKSLASH, COLON, COMMA, isDigit, QUOTE } from "./json-scanner.ts";
 
 /** What parsing a JSON value costs. */
 export interface JsonShape {
@@ -27,10 +30,6 @@ export interface MeasuredJson extends JsonShape {
  */
 export type MemberVisitor = (depth: number, start: number, end: number, after: number) => number;
 
-const QUOTE = 34;
-const COMMA = 44;
-const COLON = 58;
-const BACKSLASH = 92;
 const SPACE = 32;
 const LETTER_E = 101;
 const LETTER_U = 117;
@@ -106,8 +105,6 @@ export const excessOf = (shape: JsonShape, max: JsonShape): keyof JsonShape | un
   FIGURES.find((figure) => shape[figure] > max[figure]);
 
 const FIGURES = ["depth", "items", "containers", "exponents"] as const;
-
-const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;
 
 /** Whether a byte can continue a number, `true`, `false` or `null`. */
 const isInWord = (byte: number): boolean =>

@@ -116,6 +116,21 @@ export function writeExactJson(value: Json): string {
   return `{${text}}`;
 }
 
+/** Valid JSON without the white space between its tokens. */
+export function compactJson(text: string): string {
+  let [kept, from] = ["", 0];
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) at = endOfString(text, at);
+    else if (code <= SPACE) {
+      kept += text.slice(from, at);
+      from = at + 1;
+    }
+  }
+  return kept + text.slice(from);
+}
+
+const SPACE = 32;
 const QUOTE = 34;
 const BACKSLASH = 92;
 
@@ -147,78 +162,4 @@ function endOfString(text: string, start: number): number {
     end = text.indexOf('"', end + 1);
   }
   return text.length;
-}
-
-/** Matches JSON punctuation, numbers and literals. Strings are scanned by hand: a long string is too much for a regular expression. */
-const TOKEN =
-  /[\t\n\r ]*(?:([[\]{},:])|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.])|(?:true|false|null)(?!\w))/y;
-const ESCAPE = /\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
-const SPACE = /[\t\n\r ]*/y;
-
-/** Position at which a text stops being valid JSON; undefined when it is valid. Bun's own parser does not report it. */
-export function jsonErrorAt(text: string): number | undefined {
-  const open: string[] = [];
-  // The JSON token that may come next: a value, a key, a colon, or a comma or closing bracket.
-  let wants: "value" | "first" | "key" | "colon" | "next" = "value";
-  let at = 0;
-  const skipSpace = (): number => {
-    SPACE.lastIndex = at;
-    SPACE.exec(text);
-    return SPACE.lastIndex;
-  };
-  for (;;) {
-    const place = skipSpace();
-    if (place === text.length) return wants === "next" && open.length === 0 ? undefined : place;
-    if (wants === "next" && open.length === 0) return place;
-    const isString = text.charCodeAt(place) === QUOTE;
-    let mark: string | undefined;
-    if (isString) {
-      const end = afterString(text, place);
-      if (end === undefined) return place;
-      at = end;
-    } else {
-      TOKEN.lastIndex = at;
-      const token = TOKEN.exec(text);
-      if (token === null) return place;
-      at = TOKEN.lastIndex;
-      mark = token[1];
-    }
-    const inside = open.at(-1);
-    if (wants === "colon") {
-      if (mark !== ":") return place;
-      wants = "value";
-    } else if (mark === "]" || mark === "}") {
-      const mayClose = wants === "next" || wants === "first";
-      if (!mayClose || inside !== (mark === "]" ? "[" : "{")) return place;
-      open.pop();
-      wants = "next";
-    } else if (wants === "next") {
-      if (mark !== ",") return place;
-      wants = inside === "{" ? "key" : "value";
-    } else if (wants === "key" || (wants === "first" && inside === "{")) {
-      if (!isString) return place;
-      wants = "colon";
-    } else if (mark === "[" || mark === "{") {
-      open.push(mark);
-      wants = "first";
-    } else if (mark !== undefined) {
-      return place;
-    } else {
-      wants = "next";
-    }
-  }
-}
-
-/** Position after the JSON string that begins at `start`; undefined when the string is invalid. */
-function afterString(text: string, start: number): number | undefined {
-  for (let i = start + 1; i < text.length; i++) {
-    const code = text.charCodeAt(i);
-    if (code === QUOTE) return i + 1;
-    if (code < 32) return undefined;
-    if (code !== BACKSLASH) continue;
-    ESCAPE.lastIndex = i;
-    if (!ESCAPE.test(text)) return undefined;
-    i = ESCAPE.lastIndex - 1;
-  }
-  return undefined;
 }

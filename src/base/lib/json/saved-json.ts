@@ -1,15 +1,8 @@
 // Decides whether saved text is JSON that is pretty-printed or concatenated, and turns it into one value per line.
 // `produce-ndjson` and `ayder produce` both ask here, so that they store the same records.
 
-import {
-  BACKSLASH,
-  COMMA,
-  JsonScanner,
-  OPEN_LIST,
-  OPEN_OBJECT,
-  QUOTE,
-  TO_CLOSE,
-} from "./json-scanner.ts";
+import { COMMA, JsonScanner, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "./json-scanner.ts";
+import { CLOSE_OBJECT, JsonWalker, NONE } from "./json-walker.ts";
 
 const NEWLINE = 10;
 const SPACE = 32;
@@ -34,19 +27,12 @@ export function mayNeedJoining(line: Buffer): boolean {
   const first = line[0];
   if (first !== OPEN_OBJECT && first !== OPEN_LIST) return false;
   if (line.length <= 2 || line.at(-1) !== first + TO_CLOSE) return true;
-  let depth = 0;
-  let before = 0;
-  for (let at = 0; at < line.length; at++) {
-    const byte = line[at] as number;
-    if (byte === QUOTE)
-      for (at += 1; at < line.length && line[at] !== QUOTE; at++)
-        at += Number(line[at] === BACKSLASH);
-    else if (byte === OPEN_OBJECT && before === OPEN_OBJECT + TO_CLOSE) return true;
-    else if (byte === OPEN_OBJECT || byte === OPEN_LIST) depth += 1;
-    else if (byte === OPEN_OBJECT + TO_CLOSE || byte === OPEN_LIST + TO_CLOSE) depth -= 1;
-    if (byte > SPACE) before = byte;
-  }
-  return depth > 0;
+  const walker = new JsonWalker(line);
+  // A brace that directly follows an object is out of order, so the walker stops at it.
+  for (let token = walker.next(0); token !== NONE; token = walker.next(0))
+    if (token === OPEN_OBJECT && trimmed(line.subarray(0, walker.start)).at(-1) === CLOSE_OBJECT)
+      return true;
+  return walker.depth > 0;
 }
 
 /** Which part of a text some bytes are. */
@@ -129,13 +115,6 @@ function itemsOf(array: Buffer, found: Part["found"]): JsonLines {
 /** Whether a line is one JSON array. */
 export function isOneArray(line: Buffer): boolean {
   return line[0] === OPEN_LIST && asJsonLines(line).ok;
-}
-
-/** The number of line feeds in a range of a text. */
-export function lineFeedsBetween(text: Buffer, from: number, to: number): number {
-  let count = 0;
-  for (let at = from; at < to; at++) if (text[at] === NEWLINE) count += 1;
-  return count;
 }
 
 /** Whether a text with this first line is meant as JSON, so that its failure to be JSON deserves a warning. */

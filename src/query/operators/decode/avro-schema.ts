@@ -1,7 +1,9 @@
 // Parses Avro schemas (specification 1.12): types with full names, aliases, defaults and logical types. References by name
 // are resolved. The nesting and the size of a schema are limited.
 
-import { jsonErrorAt, parseJson } from "../../../base/lib/json/json.ts";
+import { parseJson } from "../../../base/lib/json/json.ts";
+import { jsonErrorAt } from "../../../base/lib/json/json-error.ts";
+import { lineFeedsIn } from "../../../base/lib/text/lines.ts";
 import type { Value } from "../compare.ts";
 import type { Logical, Primitive } from "./avro-logical.ts";
 import { connectLogical } from "./conventions.ts";
@@ -84,7 +86,7 @@ type Source = { readonly [key: string]: Value };
 /** The line and column of a position in a schema's text, both counted from 1. */
 export function placeIn(text: string, at: number): string {
   const before = text.slice(0, at);
-  const line = before.split("\n").length;
+  const line = 1 + lineFeedsIn(before);
   return `line ${line}, column ${at - before.lastIndexOf("\n")}`;
 }
 

@@ -7,12 +7,12 @@ import {
   asJsonLines,
   firstLine,
   isOneArray,
-  lineFeedsBetween,
   looksPretty,
   mayNeedJoining,
   trimmed,
 } from "../../../base/lib/json/saved-json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { lineFeedsIn } from "../../../base/lib/text/lines.ts";
 import { asUtf8, startOf } from "../../../base/lib/text/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 
@@ -65,14 +65,14 @@ export function cleanLines(bytes: Uint8Array, headers: Headers): Result<CleanLin
     const isTable = SEPARATORS.some((byte) => head.includes(byte)) && TABLE.test(head.toString());
     const hasBracket = head.includes(OPEN_LIST) || head.includes(OPEN_OBJECT);
     const prettyAt = hasBracket ? head.toString("latin1").search(PRETTY) : -1;
-    if (prettyAt >= 0) warnings.push(jsonInText(1 + lineFeedsBetween(body, 0, start + prettyAt)));
+    if (prettyAt >= 0) warnings.push(jsonInText(1 + lineFeedsIn(body, 0, start + prettyAt)));
     else if (isTable || headers.get("content-type")?.startsWith("text/csv")) warnings.push(A_TABLE);
     else if (line[0] !== QUOTE && body[newline + 1] === OPEN_OBJECT && body[newline + 2] === QUOTE)
       warnings.push(A_TITLE);
   } else if (mayNeedJoining(line)) {
     const json = asJsonLines(body);
     if (json.ok) return succeed({ body: json.lines, warnings });
-    if (looksPretty(line)) warnings.push(brokenJson(1 + lineFeedsBetween(body, 0, json.at)));
+    if (looksPretty(line)) warnings.push(brokenJson(1 + lineFeedsIn(body, 0, json.at)));
   } else if (trimmed(body).length === start + line.length && isOneArray(line))
     warnings.push(ONE_ARRAY);
   return succeed({ body, warnings });

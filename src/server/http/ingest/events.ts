@@ -8,11 +8,11 @@
 // A value counts only if nothing but a comma or another object follows it in its last line. Otherwise its first line is
 // text, and the search goes on with the next line. Time is linear, and memory does not depend on the number of events.
 
-import { COMMA, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "../../../base/lib/json/json-scanner.ts";
-import { isSpace, JsonExtent } from "./json-extent.ts";
+import { COMMA, OPEN_LIST, OPEN_OBJECT } from "../../../base/lib/json/json-scanner.ts";
+import { CLOSE_LIST, CLOSE_OBJECT, isSpace } from "../../../base/lib/json/json-walker.ts";
+import { JsonExtent } from "./json-extent.ts";
 
 const [NEWLINE, RETURN, END_OF_FILE] = [10, 13, 26];
-const [CLOSE_OBJECT, CLOSE_LIST] = [OPEN_OBJECT + TO_CLOSE, OPEN_LIST + TO_CLOSE];
 /** Broken values may be read so many times the body's length. After that, values end in their line. */
 const REREADS_MAX = 4;
 const ITEMS_KEPT_MAX = 10_000;

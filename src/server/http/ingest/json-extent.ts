@@ -2,123 +2,58 @@
 // cannot swallow the next one. Within an object the rest is not checked: `NaN`, an unknown escape or invalid UTF-8 in one
 // event must not keep a batch from being split.
 
-import { sameBytes, viewOf } from "../../../base/lib/codecs/bytes.ts";
-import {
-  BACKSLASH,
-  COMMA,
-  OPEN_LIST,
-  OPEN_OBJECT,
-  QUOTE,
-  TO_CLOSE,
-} from "../../../base/lib/json/json-scanner.ts";
+import { sameBytes } from "../../../base/lib/codecs/bytes.ts";
+import { COLON, isDigit, OPEN_OBJECT, QUOTE } from "../../../base/lib/json/json-scanner.ts";
+import { isSpace, JsonWalker, NONE, WORD } from "../../../base/lib/json/json-walker.ts";
 
-const [NEWLINE, PLUS, MINUS, POINT, ZERO, COLON, LETTER_E] = [10, 43, 45, 46, 48, 58, 101];
-
-const bytesIn = (text: string): Uint8Array =>
-  Uint8Array.from({ length: 256 }, (_, byte) => Number(text.includes(String.fromCharCode(byte))));
-
-const IS_SPACE = bytesIn(" \t\r\n");
-const ENDS_WORD = bytesIn(' \t\r\n{}[],:"');
-const ENDS_TEXT = bytesIn('"\\\n');
-const ONES = 0x01_01_01_01;
-const IS_DIGIT = bytesIn("0123456789");
+const [PLUS, MINUS, POINT, ZERO, LETTER_E] = [43, 45, 46, 48, 101];
 const WORDS = ["true", "false", "null"].map((word) => Buffer.from(word));
-
-/** The opening bracket of each level. A deeper value counts as broken, so that a body of brackets is soon given up. */
-const OPENED = new Uint8Array(1 << 20);
 
 /** The bytes that have been read on this thread. A caller pauses by it. */
 export const scanned = { bytes: 0 };
 
-/** Whether a byte is white space in JSON. */
-export const isSpace = (byte: number | undefined): boolean => IS_SPACE[byte ?? 0] === 1;
-
 /** Measures the values of one text. */
 export class JsonExtent {
-  /** Where the last value has turned out to be no JSON. */
+  /** The last byte that was read of a value that is no JSON. */
   brokenAt = 0;
   readonly #bytes: Buffer;
-  readonly #view: DataView;
+  readonly #walker: JsonWalker;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
-    this.#view = viewOf(bytes);
+    this.#walker = new JsonWalker(bytes);
   }
 
   /** The position of the first byte from `from` on that is no white space. */
   afterSpace(from: number): number {
     const bytes = this.#bytes;
     let at = from;
-    while (at < bytes.length && IS_SPACE[bytes[at] as number] === 1) at += 1;
+    while (at < bytes.length && isSpace(bytes[at])) at += 1;
     return at;
   }
 
   /**
-   * The position after the value at `start`; -1 if none ends there before `limit`.
+   * The position after the value at `start`; -1 if none ends there before `limit`. A string must end in its line.
    * @param isInObject Whether any word counts as a value. Outside of objects it does not, since `[INFO]` is text.
    */
   endOf(start: number, limit: number, isInObject = false): number {
-    const bytes = this.#bytes;
-    let [at, level, objects] = [start, 0, Number(isInObject)];
-    this.brokenAt = start;
-    while (at < limit) {
-      const first = bytes[at] as number;
-      let needsComma = true;
-      if (first === OPEN_OBJECT || first === OPEN_LIST) {
-        if (level === OPENED.length) break;
-        OPENED[level++] = first;
-        objects += Number(first === OPEN_OBJECT);
-        at += 1;
-        needsComma = false;
-      } else {
-        const end = first === QUOTE ? this.#textEnd(at) : this.#wordEnd(at, objects > 0);
-        if (end < 0) break;
-        at = end;
-      }
-      for (; level > 0; level--) {
-        at = this.afterSpace(at);
-        const open = OPENED[level - 1] as number;
-        if (bytes[at] !== open + TO_CLOSE) break;
-        at += 1;
-        objects -= Number(open === OPEN_OBJECT);
-        needsComma = true;
-      }
-      if (level === 0 && at <= limit) {
-        scanned.bytes += at - start;
-        return at;
-      }
-      if (level === 0 || (needsComma && bytes[at] !== COMMA)) break;
-      if (needsComma) at = this.afterSpace(at + 1);
-      if (OPENED[level - 1] !== OPEN_OBJECT) continue;
-      const nameEnd = bytes[at] === QUOTE ? this.#textEnd(at) : -1;
-      if (nameEnd < 0) break;
-      at = this.afterSpace(nameEnd);
-      if (bytes[at] !== COLON) break;
-      at = this.afterSpace(at + 1);
-    }
-    this.brokenAt = Math.max(this.brokenAt, at);
-    scanned.bytes += this.brokenAt - start;
-    return -1;
+    const walker = this.#walker;
+    walker.restart(start, limit);
+    let isValid = this.#passPart(isInObject);
+    while (isValid && walker.depth > 0) isValid = this.#passPart(isInObject);
+    scanned.bytes += walker.end - start;
+    this.brokenAt = isValid ? start : walker.end - 1;
+    return isValid ? walker.end : -1;
   }
 
-  /** A string ends in its line. */
-  #textEnd(start: number): number {
-    const bytes = this.#bytes;
-    let at = plainEnd(this.#view, start + 1, bytes.length);
-    while (bytes[at] === BACKSLASH && bytes[at + 1] !== NEWLINE)
-      at = plainEnd(this.#view, at + 2, bytes.length);
-    if (bytes[at] === QUOTE) return at + 1;
-    this.brokenAt = at;
-    return -1;
-  }
-
-  #wordEnd(start: number, isAnyWord: boolean): number {
-    const bytes = this.#bytes;
-    let at = start;
-    while (at < bytes.length && ENDS_WORD[bytes[at] as number] === 0) at += 1;
-    if (at > start && (isAnyWord || isScalar(bytes, start, at))) return at;
-    this.brokenAt = at;
-    return -1;
+  /** Passes one token, or all tokens whose words need no check. Returns whether they can be JSON. */
+  #passPart(isInObject: boolean): boolean {
+    const walker = this.#walker;
+    let token = isInObject ? walker.next(0) : walker.next();
+    if (token === WORD && !isInObject && !isScalar(this.#bytes, walker.start, walker.end))
+      return false;
+    if (token === OPEN_OBJECT && walker.isInOrder) token = walker.next(walker.depth - 1);
+    return token !== NONE && walker.isInOrder && !(token === QUOTE && walker.isCut);
   }
 }
 
@@ -137,21 +72,6 @@ function isScalar(bytes: Buffer, start: number, end: number): boolean {
 /** -1 if there is no digit. */
 function afterDigits(bytes: Buffer, start: number): number {
   let at = start;
-  while (IS_DIGIT[bytes[at] ?? 0] === 1) at += 1;
+  while (isDigit(bytes[at] ?? 0)) at += 1;
   return at > start ? at : -1;
-}
-
-/** The position of the next quote, backslash or line feed. It tests four bytes at once: `(x - 1) & ~x` sets the top bit of a zero byte. */
-function plainEnd(view: DataView, start: number, end: number): number {
-  let at = start;
-  for (; at + 4 <= end; at += 4) {
-    const word = view.getInt32(at, true);
-    const quotes = word ^ 0x22_22_22_22;
-    const escapes = word ^ 0x5c_5c_5c_5c;
-    const newlines = word ^ 0x0a_0a_0a_0a;
-    const zeros = ((quotes - ONES) | (escapes - ONES) | (newlines - ONES)) & ~word & (ONES << 7);
-    if (zeros !== 0) return at + ((31 - Math.clz32(zeros & -zeros)) >> 3);
-  }
-  while (at < end && ENDS_TEXT[view.getUint8(at)] === 0) at += 1;
-  return at;
 }

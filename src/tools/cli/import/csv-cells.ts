@@ -1,9 +1,9 @@
 // Splits a stream of CSV into rows of cells with their lines, and finds the separator and the header of a table.
 
 import Papa from "papaparse";
+import { lineFeedsIn } from "../../../base/lib/text/lines.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import { ROW_CHARS_MAX } from "./rows.ts";
-import { lineFeedsIn } from "./text-stream.ts";
 
 /** A row of a table, and the line in which it starts. */
 export interface Cells {

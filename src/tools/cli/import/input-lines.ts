@@ -4,10 +4,10 @@
 import {
   asJsonLines,
   firstLine,
-  lineFeedsBetween,
   looksPretty,
   mayNeedJoining,
 } from "../../../base/lib/json/saved-json.ts";
+import { lineFeedsIn } from "../../../base/lib/text/lines.ts";
 import { BadInput } from "./bad-input.ts";
 import type { Located } from "./json-values.ts";
 import { type ByteChunks, decoded, openText, withPlainEnds } from "./text-stream.ts";
@@ -100,7 +100,7 @@ async function* valuesOf(
     const starts: number[] = [];
     const json = asJsonLines(part, { isFirst, isLast, found: (at) => starts.push(at) });
     if (!json.ok) {
-      const bad = line + lineFeedsBetween(part, 0, json.at);
+      const bad = line + lineFeedsIn(part, 0, json.at);
       warn?.(
         `The input looks like pretty-printed JSON, but is not valid in line ${bad}, so each line from line ${line} on is stored as a record`,
       );
@@ -108,10 +108,10 @@ async function* valuesOf(
     }
     const values = json.lines.toString("latin1").split("\n");
     yield starts.map((at, i) => {
-      line += lineFeedsBetween(part, starts[i - 1] ?? 0, at);
+      line += lineFeedsIn(part, starts[i - 1] ?? 0, at);
       return { text: values[i] ?? "", line };
     });
-    line += lineFeedsBetween(part, starts.at(-1) ?? 0, json.usedBytes);
+    line += lineFeedsIn(part, starts.at(-1) ?? 0, json.usedBytes);
     rest = rest.slice(json.usedBytes);
     isFirst &&= json.usedBytes === 0;
     if (rest.length > LINE_BYTES_MAX)

@@ -1,14 +1,26 @@
 // Finds the lists inside JSON documents, and cuts one of them out of a stream, for `ayder import --items`.
 
+import { COMMA, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json/json-scanner.ts";
+import {
+  CLOSE_LIST,
+  CLOSE_OBJECT,
+  JsonWalker,
+  NONE,
+  pieceOf,
+  WORD,
+} from "../../../base/lib/json/json-walker.ts";
+import { lineFeedsIn } from "../../../base/lib/text/lines.ts";
 import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
-import { JsonGrammar } from "./json-grammar.ts";
-import { lineFeedsIn } from "./text-stream.ts";
 
 /** Longer paths are not followed, and more lists are not counted, so that memory does not grow with the file. */
 const PATH_CHARS_MAX = 1024;
 const LISTS_MAX = 100;
 const DEPTH_MAX = 10_000;
+/** Python writes the last two for numbers that JSON lacks. */
+const SCALAR = /^(?:true|false|null|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?|NaN|-?Infinity)$/;
+const WORD_CHARS_MAX = 1024;
+const QUOTES = 2;
 
 /** An object or an array that has begun. */
 interface Frame {
@@ -26,7 +38,8 @@ export class ListCutter {
   /** The number of wanted lists, and of the objects and strings at which their path ends too early. */
   found = 0;
   lacking = 0;
-  readonly #grammar = new JsonGrammar();
+  readonly #walker = new JsonWalker();
+  /** The line in which the next piece begins. */
   #line = 1;
   readonly #wanted: string | undefined;
   /** The number of objects in each outermost list with a name. */
@@ -34,10 +47,8 @@ export class ListCutter {
   readonly #frames: Frame[] = [];
   /** The number of frames around the wanted list, while the text is inside it. */
   #listDepth: number | undefined;
-  #isInString = false;
-  #isEscaped = false;
-  /** The start of the last string. Before a bracket in an object, that is the name of the member. */
-  #name = "";
+  /** The start of the last string, with its quotes, or of the last word. Before a bracket in an object, that is the name of the member. */
+  #text = "";
 
   constructor(wanted?: string) {
     this.#wanted = wanted;
@@ -52,39 +63,62 @@ export class ListCutter {
   take(piece: string): string {
     let [kept, from] = ["", 0];
     const keepUpTo = (end: number, isList: boolean): void => {
-      const text = piece.slice(from, end);
-      kept += isList ? text : "\n".repeat(lineFeedsIn(text));
+      kept += isList ? piece.slice(from, end) : "\n".repeat(lineFeedsIn(piece, from, end));
       from = end;
     };
-    for (let at = 0; at < piece.length; at++) {
-      const char = piece.charAt(at);
-      if (this.#listDepth === undefined && !this.#accepts(char))
-        throw new BadInput(`is not JSON near ${shown(lineAround(piece, at))}`, this.#line);
-      if (char === "\n") this.#line += 1;
-      if (this.#isInString) this.#readString(char);
-      else if (char === '"') this.#beginString();
-      else if (char === "{" || char === "[") {
-        if (this.#open(char === "[")) keepUpTo(at, false);
-      } else if ((char === "}" || char === "]") && this.#close(char === "]"))
-        keepUpTo(at + 1, true);
+    const walker = this.#walker;
+    // Files that were joined have byte order marks between their values.
+    walker.resume(pieceOf(piece.replaceAll("\ufeff", " ")));
+    for (let token = walker.next(); token !== NONE; token = walker.next()) {
+      if (this.#listDepth === undefined) this.#check(token, piece);
+      if (token === QUOTE && !walker.isRest) this.#beginString();
+      else if (token === OPEN_OBJECT || token === OPEN_LIST) {
+        if (this.#open(token === OPEN_LIST)) keepUpTo(walker.start, false);
+      } else if (token === CLOSE_OBJECT || token === CLOSE_LIST) {
+        if (this.#close(token === CLOSE_LIST)) keepUpTo(walker.end, true);
+      }
     }
     keepUpTo(piece.length, this.#listDepth !== undefined);
+    this.#line += lineFeedsIn(piece);
     return kept;
   }
 
   /** Throws `BadInput` if the input ends inside a value. */
   end(): void {
-    if (this.#frames.length > 0 || this.#isInString)
+    if (this.#frames.length > 0)
       throw new BadInput("The file ends inside a JSON value: is it cut off?");
   }
 
-  #accepts(char: string): boolean {
-    if (this.#isInString) return char !== "\n";
-    return this.#grammar.accepts(char, this.#frames.at(-1)?.isList);
+  /** Notes the text of a token outside the wanted list. Throws `BadInput` if the token is not JSON. */
+  #check(token: number, piece: string): void {
+    const { start, end, isRest, isMismatch } = this.#walker;
+    if (token === QUOTE || token === WORD) {
+      if (!isRest) this.#text = "";
+      if (this.#text.length <= PATH_CHARS_MAX + QUOTES) this.#text += piece.slice(start, end);
+    }
+    if (isMismatch && this.#frames.length > 0)
+      throw new BadInput("The file is not JSON: its brackets do not match");
+    const at = this.#faultAt(token, piece);
+    if (at === undefined) return;
+    const line = this.#line + lineFeedsIn(piece, 0, at);
+    throw new BadInput(`is not JSON near ${shown(lineAround(piece, at))}`, line);
+  }
+
+  /** The position at which the last token shows that the text is not JSON; undefined if it may be. */
+  #faultAt(token: number, piece: string): number | undefined {
+    const { start, end, isCut, isInOrder } = this.#walker;
+    if (this.#frames.length === 0)
+      return [OPEN_OBJECT, OPEN_LIST, COMMA].includes(token) ? undefined : start;
+    if (token === WORD) {
+      const excess = this.#text.length - WORD_CHARS_MAX;
+      if (excess > 0) return end - excess;
+      return isCut || (isInOrder && SCALAR.test(this.#text)) ? undefined : end;
+    }
+    if (!isInOrder) return start;
+    return piece[end - 1] === "\n" ? end - 1 : undefined;
   }
 
   #beginString(): void {
-    [this.#isInString, this.#name] = [true, ""];
     // It may be a page that was encoded twice.
     const frame = this.#frames.at(-1);
     if (frame?.isList && this.#isOnTheWay(frame)) this.lacking += 1;
@@ -92,13 +126,6 @@ export class ListCutter {
 
   #isOnTheWay({ path }: Frame): boolean {
     return path === "" || (path !== undefined && this.#wanted?.startsWith(`${path}.`) === true);
-  }
-
-  #readString(char: string): void {
-    this.#isInString = this.#isEscaped || char !== '"';
-    this.#isEscaped = !this.#isEscaped && char === "\\";
-    if (this.#isInString && this.#listDepth === undefined && this.#name.length <= PATH_CHARS_MAX)
-      this.#name += char;
   }
 
   /** Returns whether the wanted list begins. */
@@ -130,9 +157,9 @@ export class ListCutter {
 
   #pathIn({ isList, path }: Frame): string | undefined {
     if (isList || path === undefined) return path;
-    if (path.length + this.#name.length >= PATH_CHARS_MAX) return undefined;
+    if (path.length + this.#text.length - QUOTES >= PATH_CHARS_MAX) return undefined;
     try {
-      const name: string = JSON.parse(`"${this.#name}"`);
+      const name: string = JSON.parse(this.#text);
       return path === "" ? name || undefined : `${path}.${name}`;
     } catch {
       return undefined;
@@ -142,14 +169,11 @@ export class ListCutter {
   /** Returns whether the wanted list ends. */
   #close(isList: boolean): boolean {
     const frame = this.#frames.pop();
-    // Inside the list, the reader of the items reports the error with its line.
-    if (frame?.isList !== isList && this.#listDepth === undefined)
-      throw new BadInput("The file is not JSON: its brackets do not match");
     if (!isList && frame?.counted === this.found + this.lacking && this.#isOnTheWay(frame))
       this.lacking += 1;
     if (this.#frames.length !== this.#listDepth) return false;
     this.#listDepth = undefined;
-    return this.#grammar.accepts("]", true);
+    return true;
   }
 }
 

@@ -1,6 +1,7 @@
 // Reads the objects of NDJSON, of JSON arrays and of pretty-printed JSON as rows.
 
 import {
+  compactJson,
   JSON_DEPTH_MAX,
   type Json,
   parseExactJson,
@@ -8,7 +9,7 @@ import {
 } from "../../../base/lib/json/json.ts";
 import { BadInput } from "./bad-input.ts";
 import { itemsAdvice, ListCutter, largestListIn } from "./json-items.ts";
-import { compact, JsonSplitter, type Located, parseValue } from "./json-values.ts";
+import { JsonSplitter, type Located, parseValue } from "./json-values.ts";
 import { checkKey, MEASURED_CHARS_MIN, ROW_CHARS_MAX, type Row, type Rows } from "./rows.ts";
 import type { Listener, Source } from "./source.ts";
 
@@ -36,7 +37,7 @@ export async function jsonRows(
   const rowOf = (value: Located): Row => ({
     line: value.line,
     key: field === undefined ? undefined : keyOf(value, field),
-    value: compact(value.text),
+    value: compactJson(value.text),
   });
   let [count, keyless, longestSize] = [0, 0, 0];
   let longest: Located | undefined;
@@ -46,7 +47,7 @@ export async function jsonRows(
       if (field !== undefined && keyOf(value, field) === undefined) keyless += 1;
       const { text } = value;
       const size =
-        text.length < MEASURED_CHARS_MIN ? text.length : Buffer.byteLength(compact(text));
+        text.length < MEASURED_CHARS_MIN ? text.length : Buffer.byteLength(compactJson(text));
       if (size > longestSize) [longest, longestSize] = [value, size];
     }
     count += values.length;

@@ -1,9 +1,11 @@
 // Splits a stream of text into its JSON objects, alone or in outermost arrays, however they are spread over lines.
 // The values stay text, so that their numbers keep all digits.
 
-import { jsonErrorAt } from "../../../base/lib/json/json.ts";
+import { jsonErrorAt } from "../../../base/lib/json/json-error.ts";
+import { COMMA, OPEN_LIST, OPEN_OBJECT } from "../../../base/lib/json/json-scanner.ts";
+import { CLOSE_LIST, JsonWalker, pieceOf } from "../../../base/lib/json/json-walker.ts";
+import { lineFeedsIn } from "../../../base/lib/text/lines.ts";
 import { BadInput, shown } from "./bad-input.ts";
-import { lineFeedsIn } from "./text-stream.ts";
 
 /** The text of a value, and the line in which it starts. */
 export interface Located {
@@ -11,8 +13,7 @@ export interface Located {
   readonly line: number;
 }
 
-const [LINE_FEED, SPACE, QUOTE, COMMA, BACKSLASH] = [10, 32, 34, 44, 92];
-const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [91, 93, 123, 125];
+const [LINE_FEED, SPACE] = [10, 32];
 /** Files that were joined have byte order marks between their values. */
 const BYTE_ORDER_MARK = 0xfe_ff;
 
@@ -24,9 +25,7 @@ export class JsonSplitter {
   /** The part of the unfinished value that earlier pieces had. */
   #begun = "";
   #begunLine = 1;
-  #depth = 0;
-  #isInString = false;
-  #isEscaped = false;
+  readonly #walker = new JsonWalker();
   #isInList = false;
 
   /** @param adviceFor Continues the refusal of a value that is too long. */
@@ -37,23 +36,31 @@ export class JsonSplitter {
 
   /** Yields the values that end in the next piece. Throws `BadInput`. */
   *take(piece: string): Generator<Located> {
-    for (let at = 0; at < piece.length; ) {
-      const start = this.#depth > 0 ? at : this.#findStart(piece, at);
-      at = this.#findEnd(piece, start);
-      const text = this.#begun + piece.slice(start, at);
-      this.#begun = this.#depth > 0 ? text : "";
+    const walker = this.#walker;
+    walker.resume(pieceOf(piece));
+    while (walker.end < piece.length) {
+      let start = walker.end;
+      if (walker.depth === 0) {
+        start = this.#findStart(piece, start);
+        walker.restart(start, piece.length);
+        walker.next();
+      }
+      const isWhole = walker.leave(0);
+      const text = this.#begun + piece.slice(start, walker.end);
+      this.#begun = isWhole ? "" : text;
+      this.#line += lineFeedsIn(piece, start, walker.end);
       if (text.length > this.#charsMax)
         this.#refuse(
           text,
           `starts a value of more than ${this.#charsMax} characters${this.#adviceFor(text)}`,
         );
-      if (this.#depth === 0 && text !== "") yield { text, line: this.#begunLine };
+      if (isWhole && text !== "") yield { text, line: this.#begunLine };
     }
   }
 
   /** Throws `BadInput` if the input ends inside a value. */
   end(): void {
-    if (this.#depth > 0) this.#refuse(this.#begun, "starts a JSON value that never ends");
+    if (this.#walker.depth > 0) this.#refuse(this.#begun, "starts a JSON value that never ends");
     if (this.#isInList)
       throw new BadInput("ends the input inside an array: is it cut off?", this.#line);
   }
@@ -83,19 +90,6 @@ export class JsonSplitter {
     }
     return piece.length;
   }
-
-  #findEnd(piece: string, from: number): number {
-    for (let at = from; at < piece.length; at++) {
-      const code = piece.charCodeAt(at);
-      if (code === LINE_FEED) this.#line += 1;
-      if (this.#isEscaped) this.#isEscaped = false;
-      else if (code === QUOTE) this.#isInString = !this.#isInString;
-      else if (this.#isInString) this.#isEscaped = code === BACKSLASH;
-      else if (code === OPEN_OBJECT || code === OPEN_LIST) this.#depth += 1;
-      else if ((code === CLOSE_OBJECT || code === CLOSE_LIST) && --this.#depth === 0) return at + 1;
-    }
-    return piece.length;
-  }
 }
 
 /** Whether more text could make a JSON value of this one. Its last token may be cut, so an error there does not count. */
@@ -110,23 +104,8 @@ export function parseValue({ text, line }: Located): unknown {
     return JSON.parse(text);
   } catch {
     const at = jsonErrorAt(text) ?? 0;
-    const errorLine = line + lineFeedsIn(text.slice(0, at));
+    const errorLine = line + lineFeedsIn(text, 0, at);
     const place = errorLine === line ? "" : ` in line ${errorLine}`;
     throw new BadInput(`starts a value that is not JSON${place} at ${shown(text.slice(at))}`, line);
   }
-}
-
-/** Valid JSON without the white space between its tokens. */
-export function compact(text: string): string {
-  let [kept, from, isInString] = ["", 0, false];
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
-    if (code === BACKSLASH) at += 1;
-    else if (code === QUOTE) isInString = !isInString;
-    else if (code <= SPACE && !isInString) {
-      kept += text.slice(from, at);
-      from = at + 1;
-    }
-  }
-  return kept + text.slice(from);
 }

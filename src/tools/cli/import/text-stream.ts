@@ -90,10 +90,3 @@ export async function* withPlainEnds(texts: AsyncIterable<string>): AsyncGenerat
   }
   if (held === "\r") yield "\n";
 }
-
-/** The number of line feeds in a text. */
-export function lineFeedsIn(text: string): number {
-  let count = 0;
-  for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) count += 1;
-  return count;
-}

@@ -2,12 +2,13 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { compactJson } from "../../../../src/base/lib/json/json.ts";
 import { asJsonLines } from "../../../../src/base/lib/json/saved-json.ts";
 import { cleanLines } from "../../../../src/server/http/body/saved-lines.ts";
 import { cellsOf } from "../../../../src/tools/cli/import/csv-cells.ts";
 import { inputLines } from "../../../../src/tools/cli/import/input-lines.ts";
 import { ListCutter } from "../../../../src/tools/cli/import/json-items.ts";
-import { compact, JsonSplitter } from "../../../../src/tools/cli/import/json-values.ts";
+import { JsonSplitter } from "../../../../src/tools/cli/import/json-values.ts";
 import { decoded, withPlainEnds } from "../../../../src/tools/cli/import/text-stream.ts";
 import { runs } from "../../../support/seeded.ts";
 
@@ -64,7 +65,7 @@ test("the items of a JSON array survive any cut and indentation", async () => {
       const pieces = await Array.fromAsync(textPieces(JSON.stringify(rows, null, indent), length));
       const read = pieces.flatMap((piece) => [...splitter.take(piece)]);
       splitter.end();
-      expect(read.map((value) => compact(value.text))).toEqual(
+      expect(read.map((value) => compactJson(value.text))).toEqual(
         rows.map((row) => JSON.stringify(row)),
       );
     }),

@@ -1,12 +1,8 @@
 // A JSON parser that keeps large integers, and the search for the position of a syntax error.
 
 import { describe, expect, test } from "bun:test";
-import {
-  JSON_DEPTH_MAX,
-  jsonErrorAt,
-  parseJson,
-  writeJson,
-} from "../../../../src/base/lib/json/json.ts";
+import { JSON_DEPTH_MAX, parseJson, writeJson } from "../../../../src/base/lib/json/json.ts";
+import { jsonErrorAt } from "../../../../src/base/lib/json/json-error.ts";
 
 describe("parseJson()", () => {
   const cases: [string, unknown][] = [

@@ -8,9 +8,9 @@
 
 import { chmod, copyFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { $ } from "bun";
 import packageFile from "../package.json" with { type: "json" };
 import { buildBothForms } from "./both-forms.ts";
+import { emitDeclarations } from "./declarations.ts";
 import { bundledComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
@@ -66,10 +66,13 @@ export async function buildClientCode(out: string): Promise<void> {
 
 /** Writes `types/`, without the folder `base`: tsc copies these paths into the declarations of users' libraries. */
 async function writeDeclarations(out: string): Promise<void> {
-  const [config, layers] = [join(import.meta.dir, "tsconfig.client.json"), join(out, "layers")];
-  await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${config} --outDir ${layers}`;
-  for await (const file of new Bun.Glob("**/*.d.ts").scan(layers)) {
+  const layers = join(out, "layers");
+  await emitDeclarations("tsconfig.client.json", layers);
+  const own = await Array.fromAsync(new Bun.Glob("client/**/*.d.ts").scan(layers));
+  for (const file of [...own, "base/model/errors.d.ts"]) {
     const text = await Bun.file(join(layers, file)).text();
+    if (/"(?:[./]+\/server\/|valibot")/.test(text))
+      throw new Error(`${file} names a type of the server: mark that declaration as @internal`);
     await Bun.write(
       join(out, "types", file.replace(/^base\//, "")),
       text.replaceAll("../base/", "../"),

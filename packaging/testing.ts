@@ -2,8 +2,8 @@
 
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { $ } from "bun";
 import { buildBothForms } from "./both-forms.ts";
+import { emitDeclarations } from "./declarations.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const ENTRY = join(ROOT, "src/client/testing/mod.ts");
@@ -27,8 +27,7 @@ export async function buildTesting(out: string): Promise<void> {
   await buildBothForms(config, out, "testing.cjs", "testing.js");
 
   const types = join(out, "types");
-  const tsconfig = join(import.meta.dir, "tsconfig.testing.json");
-  await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${tsconfig} --outDir ${types}`;
+  await emitDeclarations("tsconfig.testing.json", types);
   const declarations = await withBuiltClient(join(types, "client/testing/mod.d.ts"));
   await rm(types, { recursive: true });
   // The reference supplies `AsyncDisposable` to projects whose `lib` lacks it.

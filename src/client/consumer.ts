@@ -1,10 +1,11 @@
 // A member of a consumer group: reads pages of the partitions that it holds, and commits each page in one transaction with what
 // its handler did. A record that fails holds back only its own partition.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { Cluster } from "./cluster.ts";
 import { AyderError, isTransient, stopped, timedOut } from "./errors.ts";
 import type { Position } from "./groups.ts";
-import { Member, type Page } from "./member.ts";
+import { Member } from "./member.ts";
 import { Message } from "./messages.ts";
 import { checkMs, checkStop, optionCheck, type StopOptions } from "./options.ts";
 import { backoffMs, type Part, Suspects, without } from "./suspects.ts";
@@ -204,7 +205,7 @@ export class Consumer {
   }
 
   /** The next page; undefined when there is none now. Throws when there never will be. */
-  async #fetch(): Promise<Page | undefined> {
+  async #fetch(): Promise<Wire.MemberRecords | undefined> {
     if (this.#polling.signal.aborted) this.#polling = new AbortController();
     const { signal } = this.#polling;
     try {
@@ -232,7 +233,7 @@ export class Consumer {
   }
 
   /** Does a seek that is due, or else processes the page. */
-  async #take(page: Page): Promise<void> {
+  async #take(page: Wire.MemberRecords): Promise<void> {
     const seek = [...this.#seeks].find(({ partition }) => page.partitions.includes(partition));
     if (seek !== undefined) {
       const moved = this.#member.seek(seek.partition, seek.to, this.#abandoning.signal);

@@ -1,5 +1,6 @@
 // Describes consumer groups, and sets where they continue.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError } from "./errors.ts";
 import { CALL_OPTIONS, checkCall, optionCheck } from "./options.ts";
@@ -22,17 +23,6 @@ export interface GroupStatus {
   }[];
 }
 
-type WireLag = Readonly<Record<"lag" | "lag_ms", number>>;
-
-interface WireGroup extends WireLag {
-  readonly members: number;
-  /** A work queue has none. */
-  readonly partitions?: readonly (WireLag & {
-    readonly committed_offset: number | null;
-    readonly next_offset: number;
-  })[];
-}
-
 type ResetOptions = CallOptions & { readonly partition?: number | undefined };
 
 const checkReset = optionCheck<ResetOptions>("groups.reset", { partition: 1, ...CALL_OPTIONS });
@@ -49,7 +39,7 @@ export class Groups {
   async get(topic: string, group: string, options?: CallOptions): Promise<GroupStatus> {
     checkCall(options);
     const path = `${groupPathOf(topic, group)}?members=1`;
-    const wire = await this.#cluster.json<WireGroup>({ ...options, path });
+    const wire = await this.#cluster.json<Wire.GroupOrQueue>({ ...options, path });
     if (wire.partitions === undefined)
       throw new AyderError("wrong_group_mode", `Group ${group} is a work queue: use queues.get`);
     const partitions = wire.partitions.map((one) => ({

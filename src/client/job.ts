@@ -1,22 +1,9 @@
 // A message of a work queue in the hands of a worker, and what its handler has decided about it.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import { chainOf } from "./errors.ts";
-import { Message, type WireMessage } from "./messages.ts";
+import { Message } from "./messages.ts";
 import { optionCheck } from "./options.ts";
-
-/** A leased message as the API returns it. */
-export interface WireJob extends WireMessage {
-  readonly lease: string;
-  readonly attempt: number;
-  /** The queue's time limit. */
-  readonly timeout_ms?: number;
-  /** Whether the attempt before ended because its lease expired. */
-  readonly expired?: boolean;
-  readonly redriven?: boolean;
-  /** Only in a lease over several queues. */
-  readonly topic?: string;
-  readonly group?: string;
-}
 
 interface RetryOptions {
   readonly delayMs?: number;
@@ -47,7 +34,8 @@ export class Hold {
   readonly job: Job;
   readonly arrivedMs = performance.now();
   readonly queueLimitMs: number;
-  readonly wire: WireJob;
+  /** @internal */
+  readonly wire: Wire.LeasedJob;
   /** When the handler began. */
   beganMs: number | undefined;
   /** Ends the wait for the handler. Set while that runs. */
@@ -67,7 +55,8 @@ export class Hold {
   /** Made on demand, because most handlers never ask for the signal. */
   #lost: AbortController | undefined;
 
-  constructor(topic: string, group: string, wire: WireJob, renewedMs: number) {
+  /** @internal */
+  constructor(topic: string, group: string, wire: Wire.LeasedJob, renewedMs: number) {
     this.job = new Job(topic, group, wire, this);
     this.renewedMs = renewedMs;
     this.queueLimitMs = wire.timeout_ms ?? Infinity;
@@ -113,7 +102,8 @@ export class Job extends Message {
     holdOf = (job) => job.#hold;
   }
 
-  constructor(topic: string, group: string, wire: WireJob, hold: Hold) {
+  /** @internal */
+  constructor(topic: string, group: string, wire: Wire.LeasedJob, hold: Hold) {
     super(wire);
     this.topic = topic;
     this.group = group;

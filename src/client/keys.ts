@@ -1,5 +1,6 @@
 // Reads, writes and watches keys. A key is written as `namespace/key`, as in a transaction.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError } from "./errors.ts";
 import { followEvents, type StreamOptions } from "./events.ts";
@@ -22,7 +23,8 @@ export class Entry extends Content {
   /** The version of the key, which each change increases. */
   readonly cas: number;
 
-  constructor(key: string, { value, cas }: Pick<WireEntry, "value" | "cas">) {
+  /** @internal */
+  constructor(key: string, { value, cas }: Wire.KeyValue) {
     super(value);
     this.key = key;
     this.cas = cas;
@@ -47,18 +49,6 @@ export type KeyEvent = { readonly batchId: number } & (
   | { readonly kind: "deleted" | "expired"; readonly key: string }
   | { readonly kind: "ready" }
 );
-
-interface WireEntry {
-  readonly key: string;
-  readonly cas: number;
-  readonly value: string;
-}
-
-interface Page {
-  readonly keys: readonly WireEntry[];
-  readonly next_after: string | null;
-  readonly batch_id: number;
-}
 
 /** A name, split at its first slash. */
 interface KeyName {
@@ -119,7 +109,7 @@ export class Keys {
         count++;
       }
       const path = `${first.path}?values=1${query}`;
-      const page = await this.#cluster.json<Page>({ ...limits, path });
+      const page = await this.#cluster.json<Wire.KeyEntryPage>({ ...limits, path });
       for (const wire of page.keys)
         found.set(namespace + wire.key, new Entry(namespace + wire.key, wire));
       left.splice(0, count);
@@ -135,7 +125,7 @@ export class Keys {
   ): Promise<{ readonly cas: number }> {
     const place = keyAddressOf(key);
     const { cas } = isSegment(place.rest)
-      ? await this.#write<{ cas: number }>("PUT", place, options, bytesOf(contentOf(value)))
+      ? await this.#write<Wire.KeyPut>("PUT", place, options, bytesOf(contentOf(value)))
       : await this.#transact(key, (txn, expiry) => txn.put(key, value, expiry), options);
     return { cas };
   }
@@ -145,7 +135,7 @@ export class Keys {
     checkDelete(options);
     const place = keyAddressOf(key);
     if (isSegment(place.rest))
-      return (await this.#write<{ deleted: boolean }>("DELETE", place, options)).deleted;
+      return (await this.#write<Wire.KeyDeleted>("DELETE", place, options)).deleted;
     return (await this.#transact(key, (txn) => txn.delete(key), options)).deleted === true;
   }
 
@@ -168,10 +158,10 @@ export class Keys {
     checkCall(options);
     let after: string | undefined;
     do {
-      const page = await this.#cluster.json<{
-        readonly namespaces: readonly { readonly name: string }[];
-        readonly next_after: string | null;
-      }>({ ...options, path: `/kv${queryOf({ limit: 1000, after })}` });
+      const page = await this.#cluster.json<Wire.NamespacePage>({
+        ...options,
+        path: `/kv${queryOf({ limit: 1000, after })}`,
+      });
       for (const { name } of page.namespaces) yield name.replace(/[%/]/g, encodeURIComponent);
       after = page.next_after ?? undefined;
     } while (after !== undefined);
@@ -220,11 +210,14 @@ export class Keys {
       }
   }
 
-  async *#pages({ path, rest }: KeyName, options: CallOptions | undefined): AsyncGenerator<Page> {
+  async *#pages(
+    { path, rest }: KeyName,
+    options: CallOptions | undefined,
+  ): AsyncGenerator<Wire.KeyEntryPage> {
     let after: string | undefined;
     do {
       const query = queryOf({ values: 1, limit: 1000, prefix: rest || undefined, after });
-      const page: Page = await this.#cluster.json({ ...options, path: path + query });
+      const page: Wire.KeyEntryPage = await this.#cluster.json({ ...options, path: path + query });
       yield page;
       after = page.next_after ?? undefined;
     } while (after !== undefined);
@@ -269,7 +262,7 @@ function keyAddressOf(key: string): KeyName {
 function changeOf(
   { namespace }: KeyName,
   kind: "put" | "deleted" | "expired",
-  wire: WireEntry & { readonly batch_id: number },
+  wire: Pick<Wire.KeyEntry, "key" | "value" | "cas"> & { readonly batch_id: number },
 ): KeyEvent {
   const [key, batchId] = [namespace + wire.key, wire.batch_id];
   return kind === "put"

@@ -1,5 +1,6 @@
 // Reads the jobs of a work queue without leasing them.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { bytesOf, Content, contentOf, fromBase64, textOf } from "./messages.ts";
 import { optionCheck } from "./options.ts";
@@ -15,24 +16,6 @@ export interface JobListOptions extends CallOptions {
   readonly key?: Uint8Array | string | undefined;
   /** `newest`: dead jobs by the time of their death, the last first. Default: `offset`. */
   readonly order?: "offset" | "newest" | undefined;
-}
-
-interface WireListedJob {
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestamp_ms?: number | null;
-  readonly key_b64?: string | null;
-  readonly key_bytes?: number;
-  readonly value_b64?: string | null;
-  readonly value_bytes?: number;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly attempts?: number;
-  readonly merged_from?: number;
-  readonly reason?: string;
-  readonly stack_trace?: string;
-  readonly until_ms?: number;
-  readonly followers?: number;
-  readonly letter?: { readonly partition: number; readonly offset: number };
 }
 
 const SHOWN_BYTES = 1024;
@@ -64,7 +47,8 @@ export class ListedJob extends Content {
   /** Its place in the dead-letter topic. */
   readonly letter: { readonly partition: number; readonly offset: number } | undefined;
 
-  constructor(state: JobState, wire: WireListedJob) {
+  /** @internal */
+  constructor(state: JobState, wire: Wire.Job) {
     super(wire.value_b64 ?? "", (wire.value_bytes ?? 0) > SHOWN_BYTES);
     this.state = state;
     this.partition = wire.partition;
@@ -112,7 +96,7 @@ export async function* listJobs(
   let after: string | undefined;
   do {
     const query = queryOf({ state, order, encoding: "b64", limit: 1000, after }) + keyed;
-    const page = await cluster.json<{ jobs: WireListedJob[]; next_after: string | null }>({
+    const page = await cluster.json<Wire.JobPage>({
       ...call,
       path: `${path}/jobs${query}`,
     });
@@ -131,7 +115,7 @@ export async function readJob(
 ): Promise<ListedJob> {
   if (![partition, offset].every((part) => Number.isSafeInteger(part) && part >= 0))
     throw new TypeError("partition and offset must be whole numbers, at least 0");
-  const wire = await cluster.json<WireListedJob & { readonly state: JobState }>({
+  const wire = await cluster.json<Wire.JobStatus>({
     ...options,
     path: `${path}/jobs/${partition}/${offset}?encoding=b64`,
   });

@@ -1,5 +1,6 @@
 // The calls that a consumer makes as a member of its group.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { Cluster } from "./cluster.ts";
 import { AyderError, unless } from "./errors.ts";
 import { type Position, reset } from "./groups.ts";
@@ -10,12 +11,6 @@ import type { Part } from "./suspects.ts";
 import { Topics } from "./topics.ts";
 import { store, Transaction } from "./transaction.ts";
 import { pause, randomName } from "./waiting.ts";
-
-/** The reply to a consume. */
-export interface Page extends Part {
-  readonly generation: number;
-  readonly partitions: readonly number[];
-}
 
 /** A member that cannot say goodbye in this time is left to time out. */
 const LEAVE_MS = 2000;
@@ -44,7 +39,7 @@ function memberName(): string {
   return randomName();
 }
 
-/** One consumer's seat in a group. */
+/** One consumer's seat in a group. @internal */
 export class Member {
   readonly cluster: Cluster;
   readonly topic: string;
@@ -82,7 +77,7 @@ export class Member {
     waitMs: number,
     signal: AbortSignal,
     skipsDeleted: boolean,
-  ): Promise<Page> {
+  ): Promise<Wire.MemberRecords> {
     const query = queryOf({
       member: this.#name,
       session_ms: this.#sessionMs,
@@ -93,7 +88,7 @@ export class Member {
       strict: skipsDeleted ? 0 : undefined,
     });
     const path = this.#path.replace("/groups/", "/consume/") + query;
-    const page = await this.cluster.json<Page>({ path, waitMs, signal });
+    const page = await this.cluster.json<Wire.MemberRecords>({ path, waitMs, signal });
     this.#generation = page.generation;
     this.#heldUntilMs = performance.now() + this.#sessionMs;
     return page;

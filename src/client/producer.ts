@@ -1,9 +1,10 @@
 // Sends the records that wait at the same time in one request. A topic has one request under way at a time, and that request is
 // repeated unchanged under one idempotency key. So records are stored once and in order, also across a change of leader.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import { Backlog } from "./backlog.ts";
 import { type Cluster, isLimited, retryAfterMs } from "./cluster.ts";
-import { AyderError, type AyderErrorCode } from "./errors.ts";
+import { AyderError } from "./errors.ts";
 import type { Value } from "./messages.ts";
 import { optionCheck } from "./options.ts";
 import { segmentOf } from "./paths.ts";
@@ -48,14 +49,7 @@ interface Pending {
   state: "queued" | "sent" | "settled";
 }
 
-type BatchResult =
-  | (Omit<Produced, "duplicate"> & { readonly duplicate?: boolean; readonly differs?: true })
-  | { readonly error: AyderErrorCode; readonly message: string };
-
-interface BatchReply {
-  readonly results: readonly BatchResult[];
-  readonly synced: boolean | null;
-}
+type BatchResult = Wire.BatchResults["results"][number];
 
 /** What the topics of one client share. */
 interface Shared {
@@ -239,7 +233,7 @@ class TopicBuffer {
     batch: readonly Pending[],
     isKeyed: boolean,
     onUnknownOutcome: () => void,
-  ): Promise<BatchReply> {
+  ): Promise<Wire.BatchResults> {
     let [records, endMs, firstEndMs] = ["", 0, Infinity];
     for (const call of batch) {
       call.state = "sent";

@@ -1,10 +1,11 @@
 // The queues of one worker, in a strict order or with weights, and the one request that leases from all of them.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { Cluster } from "./cluster.ts";
-import { Hold, type WireJob } from "./job.ts";
+import { Hold } from "./job.ts";
 import type { LateReplies } from "./late-replies.ts";
 import { optionCheck } from "./options.ts";
-import { Queue, type QueueSettings, type Result, type Terms } from "./queue.ts";
+import { Queue, type QueueSettings, type Terms } from "./queue.ts";
 
 /** One of the queues of a worker. */
 export interface WorkSource {
@@ -30,13 +31,6 @@ export interface LeaseRequest {
   readonly above?: number;
 }
 
-/** The node's reply to a request for jobs. */
-export interface Leased {
-  readonly messages: readonly WireJob[];
-  readonly results?: readonly Result[];
-  readonly rate_left?: number;
-}
-
 const QUEUES_MAX = 100;
 const WEIGHT_MAX = 1000;
 const checkSource = optionCheck<WorkSource>("A queue of work", {
@@ -54,9 +48,9 @@ interface Member {
   attemptsMax?: number;
 }
 
-type Named = Pick<Result, "topic" | "group">;
+type Named = Pick<Wire.LeaseResult, "topic" | "group">;
 
-/** The queues of one worker. */
+/** The queues of one worker. @internal */
 export class QueueSet {
   readonly cluster: Cluster;
   readonly #members: readonly Member[];
@@ -106,9 +100,9 @@ export class QueueSet {
     { acks, limit, leaseMs, waitMs, above }: LeaseRequest,
     signal: AbortSignal,
     late: LateReplies,
-  ): Promise<Leased> {
+  ): Promise<Wire.Leased> {
     const members = this.#members.slice(0, above);
-    const send = (fields: object): Promise<Leased> => {
+    const send = (fields: object): Promise<Wire.Leased> => {
       const body = JSON.stringify({
         ...fields,
         limit,
@@ -140,7 +134,7 @@ export class QueueSet {
   }
 
   /** What the worker knows about a job that it has leased. */
-  hold(wire: WireJob, renewedMs: number): Hold {
+  hold(wire: Wire.LeasedJob, renewedMs: number): Hold {
     const { queue, rank } = this.#memberOf(wire);
     const hold = new Hold(queue.topic, queue.group, wire, renewedMs);
     hold.rank = rank;
@@ -167,9 +161,9 @@ export class QueueSet {
   }
 
   /** Returns a function that finds the result for a job. Leases of different queues can have the same id. */
-  finder(results: readonly Result[]): (hold: Hold) => Result | undefined {
+  finder(results: readonly Wire.LeaseResult[]): (hold: Hold) => Wire.LeaseResult | undefined {
     const hasNames = results[0]?.topic !== undefined;
-    const idOf = (named: Named & Pick<Result, "lease">): string =>
+    const idOf = (named: Named & Pick<Wire.LeaseResult, "lease">): string =>
       hasNames ? `${nameOf(named)}/${named.lease}` : named.lease;
     const byId = new Map(results.map((result) => [idOf(result), result]));
     return ({ job }) => byId.get(idOf(job));

@@ -1,5 +1,6 @@
 // The calls that a worker makes to its work queue.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError, unless } from "./errors.ts";
 import type { Hold, Verdict } from "./job.ts";
@@ -35,22 +36,10 @@ export interface QueueSettings {
 /** What the node has made of a settlement. `expired`: the lease was over, and nothing was changed. */
 export type JobOutcome = "acked" | "retried" | "released" | "rejected" | "expired" | "cancelled";
 
-/** The settings that a worker must know. */
-export interface Terms {
-  readonly lease_ms: number;
-  readonly max_attempts: number;
-}
+/** The settings that a worker must know. @internal */
+export type Terms = Pick<Wire.QueueSet, "lease_ms" | "max_attempts">;
 
-/** The node's answer to a settlement or an extension. Only a lease over several queues names the queue. */
-export interface Result {
-  readonly lease: string;
-  readonly outcome: Exclude<JobOutcome, "cancelled"> | "extended";
-  readonly cancelled?: boolean;
-  readonly topic?: string;
-  readonly group?: string;
-}
-
-/** One work queue. Each call may be repeated: the node answers a second settlement like the first. */
+/** One work queue. Each call may be repeated: the node answers a second settlement like the first. @internal */
 export class Queue {
   readonly cluster: Cluster;
   readonly topic: string;
@@ -132,14 +121,17 @@ export class Queue {
   /** Whether the queue has jobs that only its rate, or the lack of a worker, holds back. */
   async hasReady(signal: AbortSignal): Promise<boolean> {
     const path = groupPathOf(this.topic, this.group);
-    const status = await this.cluster.json<Readiness>({ path, signal });
+    const status = await this.cluster.json<Wire.QueueInfo>({ path, signal });
     if (status.ready === 0 || status.paused === true) return false;
     const paused = (status.paused_keys ?? []).map(pausedKeyOf);
     if (paused.length === 0) return true;
     // The first job of a paused key counts as ready, so only the list of jobs tells whether there are others.
     const list = `${path}/jobs?state=ready&encoding=b64&limit=${paused.length + 1}`;
     for (let after: string | null = ""; after !== null; ) {
-      const page: JobPage = await this.cluster.json({ path: `${list}&after=${after}`, signal });
+      const page: Wire.JobPage = await this.cluster.json({
+        path: `${list}&after=${after}`,
+        signal,
+      });
       if (page.jobs.some((job) => !paused.some((key) => hasKey(job, key)))) return true;
       after = page.next_after;
     }
@@ -153,7 +145,7 @@ export class Queue {
     leaseMs: number,
     signal: AbortSignal,
     hasTraces = true,
-  ): Promise<readonly Result[]> {
+  ): Promise<readonly Wire.LeaseResult[]> {
     const of = (kind: Verdict["kind"]) => ended.filter(({ verdict }) => verdict?.kind === kind);
     const named = ({ job }: Hold) => job.lease;
     const explained = ({ job: { lease }, verdict }: Hold) => ({
@@ -162,7 +154,7 @@ export class Queue {
       stack_trace: hasTraces ? verdict?.trace : undefined,
       delay_ms: verdict?.delayMs,
     });
-    const reply = this.#post<{ readonly results: readonly Result[] }>(
+    const reply = this.#post<Wire.Settled>(
       "settle",
       {
         topic: this.topic,
@@ -197,32 +189,15 @@ export class Queue {
   }
 }
 
-/** A paused key, as the node shows it. */
-export interface WirePausedKey {
-  readonly key?: string;
-  readonly key_b64?: string;
-}
-
-/** The bytes of a paused key. */
-export const pausedKeyOf = ({ key, key_b64: base64 = "" }: WirePausedKey): Uint8Array =>
+/** The bytes of a paused key. @internal */
+export const pausedKeyOf = ({
+  key,
+  key_b64: base64 = "",
+}: Wire.Pauses["paused_keys"][number]): Uint8Array =>
   key === undefined ? fromBase64(base64) : bytesOf(key);
 
-interface Readiness {
-  readonly ready: number;
-  readonly paused?: boolean;
-  readonly paused_keys?: readonly WirePausedKey[];
-}
-
 /** A list of jobs has only the beginning of a long key. */
-interface ListedJob {
-  readonly key_b64: string | null;
-  readonly key_bytes: number;
-}
-
-interface JobPage {
-  readonly jobs: readonly ListedJob[];
-  readonly next_after: string | null;
-}
-
-const hasKey = ({ key_b64: start, key_bytes: length }: ListedJob, key: Uint8Array): boolean =>
-  start !== null && length === key.length && fromBase64(start).every((byte, i) => byte === key[i]);
+const hasKey = ({ key_b64: start, key_bytes: length }: Wire.Job, key: Uint8Array): boolean =>
+  typeof start === "string" &&
+  length === key.length &&
+  fromBase64(start).every((byte, i) => byte === key[i]);

@@ -1,12 +1,13 @@
 // Creates, describes and administers work queues.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError } from "./errors.ts";
 import { type JobListOptions, type ListedJob, listJobs, readJob } from "./listed-jobs.ts";
 import { contentOf, memberOf } from "./messages.ts";
 import { checkCall, optionCheck } from "./options.ts";
 import { groupPathOf, queryOf } from "./paths.ts";
-import { pausedKeyOf, Queue, type QueueSettings, type WirePausedKey } from "./queue.ts";
+import { pausedKeyOf, Queue, type QueueSettings } from "./queue.ts";
 
 /** The settings of a queue, and how many jobs are in which state. */
 export interface QueueStatus {
@@ -79,26 +80,6 @@ export interface RedriveOptions extends KeyOptions {
   readonly limit?: number | undefined;
 }
 
-interface WireQueue
-  extends Pick<QueueStatus, "ready" | "leased" | "delayed" | "dead" | "lost">,
-    Pick<QueueSettings, "order" | "retain" | "coalesce"> {
-  readonly max_leased: number | null;
-  readonly dead_kept: number;
-  readonly retained_bytes?: number;
-  readonly retaining_job?: Omit<RetainingJob, "untilMs"> & { readonly until_ms?: number };
-  readonly mode?: "queue";
-  readonly lease_ms: number;
-  readonly max_attempts: number;
-  readonly backoff_ms: readonly number[];
-  readonly dead_letter: string | null;
-  readonly timeout_ms: number | null;
-  readonly rate: { readonly max: number; readonly per_ms: number } | null;
-  readonly paused: boolean;
-  readonly paused_keys: readonly WirePausedKey[];
-  readonly waiting_workers: number;
-  readonly trouble: string | null;
-}
-
 const KEY = { key: 1, signal: 1, timeoutMs: 1 } as const;
 const PLACE = { ...KEY, partition: 1, offset: 1, limit: 1 } as const;
 /** The most jobs that one request discards. */
@@ -148,10 +129,10 @@ export class Queues {
     const { topic, ...call } = options;
     let after: string | undefined;
     do {
-      const page = await this.#cluster.json<{
-        readonly queues: readonly (WireQueue & Pick<QueueStatus, "topic" | "group">)[];
-        readonly next_after: string | null;
-      }>({ ...call, path: `/broker/queues${queryOf({ topic, after })}` });
+      const page = await this.#cluster.json<Wire.QueuePage>({
+        ...call,
+        path: `/broker/queues${queryOf({ topic, after })}`,
+      });
       for (const wire of page.queues) yield statusOf(wire.topic, wire.group, wire);
       after = page.next_after ?? undefined;
     } while (after !== undefined);
@@ -191,7 +172,7 @@ export class Queues {
     options: DiscardOptions,
   ): Promise<{ readonly discarded: number; readonly leased: number; readonly more: boolean }> {
     const path = `${groupPathOf(topic, group)}/discard`;
-    const { discarded, leased, more } = await this.#administer<"discarded" | "leased">(
+    const { discarded, leased, more } = await this.#administer<Wire.Discarded>(
       "discard",
       path,
       options,
@@ -206,7 +187,7 @@ export class Queues {
     options: CancelOptions,
   ): Promise<{ readonly discarded: number; readonly cancelled: number; readonly more: boolean }> {
     const path = `${groupPathOf(topic, group)}/discard`;
-    const { discarded, cancelled, more } = await this.#administer<"discarded" | "cancelled">(
+    const { discarded, cancelled, more } = await this.#administer<Wire.Discarded>(
       "cancel",
       path,
       options,
@@ -225,7 +206,7 @@ export class Queues {
     const endMs = performance.now() + (options.timeoutMs ?? this.#cluster.timeoutMs);
     const sum = { discarded: 0, cancelled: 0, more: false };
     do {
-      const reply = await this.#administer<"discarded" | "cancelled">("empty", path, options, {
+      const reply = await this.#administer<Wire.Discarded>("empty", path, options, {
         all: true,
         limit: DISCARD_MAX,
       });
@@ -243,7 +224,7 @@ export class Queues {
     options?: RedriveOptions,
   ): Promise<{ readonly redriven: number; readonly skipped: number; readonly more: boolean }> {
     const path = `${groupPathOf(topic, group)}/redrive`;
-    const { redriven, skipped, more } = await this.#administer<"redriven" | "skipped">(
+    const { redriven, skipped, more } = await this.#administer<Wire.Redriven>(
       "redrive",
       path,
       options,
@@ -251,20 +232,20 @@ export class Queues {
     return { redriven, skipped, more };
   }
 
-  async #read(topic: string, group: string, options?: CallOptions): Promise<WireQueue> {
+  async #read(topic: string, group: string, options?: CallOptions): Promise<Wire.QueueInfo> {
     // With `members`, the leader answers: a follower may not know a new queue yet.
     const path = `${groupPathOf(topic, group)}?members=1`;
-    const wire = await this.#cluster.json<WireQueue>({ ...options, path });
+    const wire = await this.#cluster.json<Wire.GroupOrQueue>({ ...options, path });
     if (wire.mode === "queue") return wire;
     throw new AyderError("wrong_group_mode", `Group ${group} is no work queue: use groups.get`);
   }
 
-  #administer<Count extends string>(
+  #administer<Reply>(
     verb: keyof typeof CHECKS,
     path: string,
     options: KeyOptions = {},
     fields = {},
-  ): Promise<Record<Count, number> & { more: boolean }> {
+  ): Promise<Reply> {
     CHECKS[verb](options);
     const { key, signal, timeoutMs, ...others } = options;
     if ((key === undefined || key === null) && "key" in options && verb !== "redrive")
@@ -285,7 +266,7 @@ export class Queues {
   }
 }
 
-function statusOf(topic: string, group: string, wire: WireQueue): QueueStatus {
+function statusOf(topic: string, group: string, wire: Wire.QueueInfo): QueueStatus {
   const job = wire.retaining_job;
   const { ready, leased, delayed, dead, lost, order, retain, rate, coalesce } = wire;
   return {

@@ -1,5 +1,6 @@
 // Sets, describes and cancels the schedules and named timers of topics.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { unless } from "./errors.ts";
 import { bytesOf, Content, fromBase64, toBase64 } from "./messages.ts";
@@ -43,22 +44,6 @@ export interface ScheduleListOptions extends CallOptions {
   readonly prefix?: string | undefined;
 }
 
-interface WireSchedule
-  extends Pick<Schedule, "topic" | "name" | "cron" | "missed" | "partition" | "refused"> {
-  readonly time_zone?: string;
-  readonly every_ms?: number;
-  readonly at_ms?: number;
-  readonly until_ms?: number;
-  readonly paused?: boolean;
-  readonly value?: string | null;
-  readonly value_b64?: string | null;
-  readonly key?: string;
-  readonly key_b64?: string;
-  readonly headers?: Schedule["headers"];
-  readonly next_ms: readonly number[];
-  readonly last_ms: number | null;
-}
-
 const checkList = optionCheck<ScheduleListOptions>("schedules.list", {
   prefix: 1,
   signal: 1,
@@ -92,8 +77,7 @@ export class Schedules {
     const cluster = this.#cluster;
     const call = Object.assign(cluster.limits(options), { isRepeatable: true });
     const [path, body] = [pathOf(topic, name), JSON.stringify(wireSchedule(settings))];
-    const set = () =>
-      cluster.heeding<WireSchedule & { changed: boolean }>({ ...call, method: "PUT", path, body });
+    const set = () => cluster.heeding<Wire.ScheduleSet>({ ...call, method: "PUT", path, body });
     const create = () =>
       cluster
         .text({ ...call, path: "/broker/topics", body: JSON.stringify({ name: topic }) })
@@ -110,7 +94,7 @@ export class Schedules {
   async get(topic: string, name: string, options?: CallOptions): Promise<Schedule | undefined> {
     checkCall(options);
     const wire = await this.#cluster
-      .json<WireSchedule>({ ...options, path: pathOf(topic, name) })
+      .json<Wire.WholeSchedule>({ ...options, path: pathOf(topic, name) })
       .catch(unless("schedule_not_found"));
     return wire && scheduleOf(wire);
   }
@@ -121,10 +105,7 @@ export class Schedules {
     const { prefix, ...options } = given;
     let after: string | undefined;
     do {
-      const page = await this.#cluster.json<{
-        schedules: WireSchedule[];
-        next_after: string | null;
-      }>({
+      const page = await this.#cluster.json<Wire.WholeSchedulePage>({
         ...options,
         path: `/broker/topics/${segmentOf(topic)}/schedules${queryOf({ prefix, after })}`,
       });
@@ -137,7 +118,7 @@ export class Schedules {
   async delete(topic: string, name: string, options?: CallOptions): Promise<boolean> {
     checkCall(options);
     const call = { ...options, method: "DELETE", path: pathOf(topic, name), isRepeatable: true };
-    return (await this.#cluster.json<{ deleted: boolean }>(call)).deleted;
+    return (await this.#cluster.json<Wire.ScheduleDeleted>(call)).deleted;
   }
 
   /**
@@ -151,7 +132,7 @@ export class Schedules {
   ): Promise<"cancelled" | "fired" | "missing"> {
     checkCall(options);
     const call = { ...options, method: "DELETE", path: pathOf(topic, name), isRepeatable: true };
-    const wire = await this.#cluster.json<{ deleted: boolean; fired: boolean }>(call);
+    const wire = await this.#cluster.json<Wire.ScheduleDeleted>(call);
     if (!wire.deleted) return "missing";
     return wire.fired ? "fired" : "cancelled";
   }
@@ -180,7 +161,7 @@ export class Schedules {
   ): Promise<{ readonly partition: number; readonly offset: number }> {
     checkRun(given);
     const { idempotencyKey = randomName(), ...options } = given;
-    const { partition, offset } = await this.#cluster.json<Record<"partition" | "offset", number>>({
+    const { partition, offset } = await this.#cluster.json<Wire.ScheduleRun>({
       ...options,
       method: "POST",
       path: `${pathOf(topic, name)}/run`,
@@ -195,7 +176,7 @@ export class Schedules {
 const pathOf = (topic: string, name: string): string =>
   `/broker/topics/${segmentOf(topic)}/schedules/${segmentOf(name)}`;
 
-const scheduleOf = (wire: WireSchedule): Schedule => ({
+const scheduleOf = (wire: Wire.WholeSchedule): Schedule => ({
   topic: wire.topic,
   name: wire.name,
   cron: wire.cron,
@@ -214,7 +195,7 @@ const scheduleOf = (wire: WireSchedule): Schedule => ({
   refused: wire.refused,
 });
 
-function keyOf({ key, key_b64: base64 }: WireSchedule): Uint8Array | undefined {
+function keyOf({ key, key_b64: base64 }: Wire.WholeSchedule): Uint8Array | undefined {
   if (base64 !== undefined) return fromBase64(base64);
   return key === undefined ? undefined : bytesOf(key);
 }

@@ -1,5 +1,6 @@
 // Runs SQL over topics.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { CALL_OPTIONS, optionCheck } from "./options.ts";
 
@@ -48,7 +49,7 @@ export async function sql<Row>(
   });
   const path = "/broker/sql?consistency=linearizable";
   const call = { path, body, isRepeatable: true, signal, timeoutMs };
-  const { columns, rows, stats } = await cluster.json<SqlResult<readonly unknown[]>>(call);
+  const { columns, rows, stats } = await cluster.json<Wire.SqlReply>(call);
   const named = (row: readonly unknown[]) =>
     Object.fromEntries(columns.map((name, at) => [name, row[at]])) as Row;
   return { columns, rows: rows.map(named), stats };

@@ -1,5 +1,6 @@
 // Follows the records of a topic, and continues at the next record after a lost node.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { Cluster } from "./cluster.ts";
 import { followEvents, type StreamOptions } from "./events.ts";
 import { Message, type WireMessage } from "./messages.ts";
@@ -55,7 +56,9 @@ export async function* tail(
         if (beyond.size > 0) beyond.clear();
       }
       if (event.name !== "message" || event.data === undefined) continue;
-      const message = new Message(JSON.parse(event.data) as WireMessage);
+      // `WireMessage` is public, and so cannot be derived. This checks its names against the schema.
+      const wire: Pick<Wire.Base64Message, keyof WireMessage> = JSON.parse(event.data);
+      const message = new Message(wire);
       if (event.id === undefined) beyond.set(message.partition, message.offset + 1);
       yield message;
     }

@@ -1,5 +1,6 @@
 // Makes short-lived tokens.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { optionCheck } from "./options.ts";
 
@@ -35,7 +36,7 @@ export class Tokens {
   ): Promise<{ readonly token: string; readonly expiresMs: number }> {
     checkToken(options);
     const { access, topics, ttlMs, ...call } = options;
-    const reply = await this.#cluster.json<{ token: string; expires_ms: number }>({
+    const reply = await this.#cluster.json<Wire.Token>({
       ...call,
       path: "/auth/token",
       body: JSON.stringify({ access, topics, ttl_s: ttlMs && Math.ceil(ttlMs / 1000) }),

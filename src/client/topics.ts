@@ -1,5 +1,6 @@
 // Creates, describes and deletes topics.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { checkCall, optionCheck } from "./options.ts";
 import { queryOf, segmentOf } from "./paths.ts";
@@ -32,13 +33,6 @@ export interface Topic {
   }[];
 }
 
-interface WireTopic extends Pick<Topic, "mode"> {
-  readonly topic: string;
-  readonly partition_details: readonly Readonly<
-    Record<"start_offset" | "next_offset" | "bytes", number>
-  >[];
-}
-
 const checkTopic = optionCheck<TopicOptions>("topics.create", {
   partitions: 1,
   mode: 1,
@@ -67,7 +61,7 @@ export class Topics {
     const { partitions, mode, ttlMs, maxBytes, partitioner, settings, ...options } = given;
     const hasRetention = ttlMs !== undefined || maxBytes !== undefined;
     const retention = hasRetention ? { ttl_ms: ttlMs, max_bytes: maxBytes } : undefined;
-    const reply = await this.#cluster.heeding<{ partitions: number; differs?: string[] }>({
+    const reply = await this.#cluster.heeding<Wire.TopicCreated>({
       ...options,
       path: "/broker/topics",
       body: JSON.stringify({ name, partitions, mode, retention, partitioner, settings }),
@@ -88,7 +82,7 @@ export class Topics {
     checkCall(options);
     let after: string | undefined;
     do {
-      const page = await this.#cluster.json<{ topics: WireTopic[]; truncated: boolean }>({
+      const page = await this.#cluster.json<Wire.TopicPage>({
         ...options,
         path: `/broker/topics${queryOf({ after })}`,
       });
@@ -105,7 +99,7 @@ export class Topics {
   }
 }
 
-const topicOf = ({ topic: name, mode, partition_details: details }: WireTopic): Topic => ({
+const topicOf = ({ topic: name, mode, partition_details: details }: Wire.Topic): Topic => ({
   name,
   mode,
   partitions: details.map(({ start_offset: startOffset, next_offset: nextOffset, bytes }) => ({

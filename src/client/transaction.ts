@@ -1,5 +1,6 @@
 // Collects changes of records, keys, offsets, jobs and schedules, and stores all of them or none.
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { Call, CallOptions, Cluster } from "./cluster.ts";
 import { AyderError, isTransient } from "./errors.ts";
 import {
@@ -367,5 +368,10 @@ export function store(
   query = "",
 ): Promise<TransactionResult> {
   const body = JSON.stringify({ idempotency_key: idempotencyKey, ...transaction.toJSON() });
-  return cluster.heeding({ ...options, path: `/broker/txn${query}`, body, isRepeatable: true });
+  return cluster.heeding<Wire.TransactionResult>({
+    ...options,
+    path: `/broker/txn${query}`,
+    body,
+    isRepeatable: true,
+  });
 }

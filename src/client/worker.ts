@@ -16,13 +16,14 @@
 // so jobs that end together share one. A transient error is reported and tried again, and any other
 // stops the worker. A `Policy` adds the rules of tasks (`tasks/DESIGN.md`).
 
+import type * as Wire from "../server/http/schemas/reply-types.ts";
 import { AyderError, cancelled, chainOf, isTransient, stopped, timedOut } from "./errors.ts";
-import type { Hold, Job, Verdict, WireJob } from "./job.ts";
+import type { Hold, Job, Verdict } from "./job.ts";
 import { LastAttempts } from "./last-attempts.ts";
 import { LateReplies } from "./late-replies.ts";
 import { checkMs, checkStop, type StopOptions } from "./options.ts";
-import type { JobOutcome, Queue, Result } from "./queue.ts";
-import type { Leased, QueueSet } from "./queue-set.ts";
+import type { JobOutcome, Queue } from "./queue.ts";
+import type { QueueSet } from "./queue-set.ts";
 import type { Tracing } from "./tracing.ts";
 import { storeCreating, Transaction } from "./transaction.ts";
 import { afterUnless, orAbort, pause } from "./waiting.ts";
@@ -79,7 +80,7 @@ export class Worker {
   readonly #late = new LateReplies(
     (text) =>
       this.#release(
-        (JSON.parse(text) as Leased).messages.map((wire) => this.#queues.hold(wire, 0)),
+        (JSON.parse(text) as Wire.Leased).messages.map((wire) => this.#queues.hold(wire, 0)),
       ),
     () => this.#leaseMs,
   );
@@ -104,6 +105,7 @@ export class Worker {
   #failure: { readonly error: unknown } | undefined;
   #finish: (() => void) | undefined;
 
+  /** @internal */
   constructor(
     queues: QueueSet,
     tracing: Tracing | undefined,
@@ -343,7 +345,7 @@ export class Worker {
     return Math.max(sentMs, performance.now() - this.#leaseMs / 8);
   }
 
-  #take(messages: readonly WireJob[], renewedMs: number): void {
+  #take(messages: readonly Wire.LeasedJob[], renewedMs: number): void {
     const holds = messages.map((wire) => this.#queues.hold(wire, renewedMs));
     const isLast = (hold: Hold): boolean =>
       isAgain(hold) &&
@@ -538,7 +540,7 @@ export class Worker {
     });
   }
 
-  #conclude(ended: readonly Hold[], resultOf: (hold: Hold) => Result | undefined): void {
+  #conclude(ended: readonly Hold[], resultOf: (hold: Hold) => Wire.LeaseResult | undefined): void {
     for (const hold of ended) {
       this.#last.ended(hold);
       if (hold.beganMs === undefined) continue;

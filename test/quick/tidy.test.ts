@@ -59,7 +59,10 @@ const FORMAT_LIMITS = [
 ];
 
 const IMPORT = /\b(?:from|import)\s*\(?\s*"(\.[^"]+)"/g;
-const REPLY_TYPES = /^import type \{[^}]*\} from "[./]+\/http\/schemas\/[\w-]+\.ts";$/gm;
+const REPLY_TYPES =
+  /^import type (?:\{[^}]*\}|\* as Wire) from "[./]+\/(?:server\/)?http\/schemas\/reply-types\.ts";$/gm;
+/** The modules that read replies. They take their types from the schemas, and no code. */
+const REPLY_READERS = ["client", "cli", "console"];
 
 async function filesOf(pattern: string, root = "."): Promise<string[]> {
   const files = await Array.fromAsync(new Bun.Glob(pattern).scan({ cwd: root, dot: false }));
@@ -103,8 +106,7 @@ describe("services", () => {
     for (const file of await filesOf("*/**/*.{ts,tsx}", "src")) {
       const module = placeOf(file);
       const text = await textOf(join("src", file));
-      // The console takes the types of replies from their schemas, and no code.
-      const imports = module.name === "console" ? text.replace(REPLY_TYPES, "") : text;
+      const imports = REPLY_READERS.includes(module.name) ? text.replace(REPLY_TYPES, "") : text;
       for (const [, path = ""] of imports.matchAll(IMPORT)) {
         const target = placeOf(normalize(join(dirname(file), path)));
         if (target.folder === module.folder || /\.(json|md)$/.test(path)) continue;

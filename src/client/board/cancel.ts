@@ -1,5 +1,6 @@
 // Cancels tasks: one send, the sends of a handle, or all of an id.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { unless } from "../errors.ts";
 import { groupPathOf } from "../paths.ts";
 import { LastErrors } from "../tasks/last-errors.ts";
@@ -76,7 +77,7 @@ export async function cancelTask(ayder: Client, set: string, task: ListedTask): 
   const { offset, id } = task;
   // The status makes the leader read the keys of new records, so that it knows which wait behind another.
   const path = `${groupPathOf(`${set}.${task.priority}`, GROUP)}?members=1`;
-  const { uncounted } = await ayder.cluster.json<{ uncounted: number }>({ path });
+  const { uncounted } = await ayder.cluster.json<Wire.QueueInfo>({ path });
   const job = await jobOf(ayder, set, task);
   // A topic that was created again has another record there.
   if (job.timestamp_ms !== task.timeMs) return false;

@@ -1,7 +1,8 @@
 // Groups the dead tasks of a set by their name and the cause of their death.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import type { Client, Priority } from "../tasks/record.ts";
-import { type Letter, type ListedTask, listedOf, type WireJob } from "./listed.ts";
+import { type ListedTask, listedOf } from "./listed.ts";
 import { type Found, stepsOf, type TaskFilter } from "./search.ts";
 
 /** Dead tasks that a search has counted. What is left out matches all. */
@@ -28,19 +29,12 @@ export interface Causes extends Found<Cause> {
   readonly all: Counted;
 }
 
-interface WireCause extends WireJob {
-  readonly cause: string;
-  readonly letter: Letter;
-  readonly count: number;
-  readonly first_letter_offset: number;
-}
-
 const CAUSES_MAX = 10_000;
 
 /** The search goes backwards, so it meets the last letter first. */
 function added<T extends Counted>(
   to: T,
-  { letter, count, first_letter_offset: from }: WireCause,
+  { letter, count, first_letter_offset: from }: Wire.FoundCause,
 ): T {
   const [first, last] = to.letters.get(letter.partition) ?? [from, letter.offset];
   const letters = new Map(to.letters).set(letter.partition, [Math.min(first, from), last]);
@@ -56,7 +50,7 @@ export async function* searchCauses(
   const none: Counted = { priority: filter.priority, id: filter.id, count: 0, letters: new Map() };
   const causes = new Map<string, Cause>();
   let all: Counted = { ...none, name: filter.name, cause: filter.cause };
-  for await (const step of stepsOf<WireCause>(ayder, set, "dead", filter, () => ({
+  for await (const step of stepsOf<Wire.FoundCause>(ayder, set, "dead", filter, () => ({
     by_cause: 1,
   }))) {
     for (const wire of step.items) {

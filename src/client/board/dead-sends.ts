@@ -1,5 +1,6 @@
 // Finds the dead tasks that are not the newest send of their id. Nothing indexes ids, so it reads the keys of all sends since the oldest of them.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { unless } from "../errors.ts";
 import { queryOf } from "../paths.ts";
 import { type Client, GROUP, PRIORITIES, type Priority } from "../tasks/record.ts";
@@ -13,16 +14,6 @@ interface Cursor {
   readonly priority: Priority;
   readonly partition: number;
   offset?: number;
-}
-
-interface Page {
-  readonly messages: readonly {
-    readonly offset: number;
-    readonly key?: string;
-    readonly timestamp_ms: number;
-  }[];
-  readonly next_offset: number;
-  readonly truncated: boolean;
 }
 
 const nameOf = ({ partition, offset }: Letter): string => `${partition}/${offset}`;
@@ -96,7 +87,7 @@ export class DeadSends {
       consistency: "linearizable",
     });
     const path = `/broker/consume/${this.#set}.${cursor.priority}/${GROUP}/${cursor.partition}${query}`;
-    const page = await this.#ayder.cluster.json<Page>({ path });
+    const page = await this.#ayder.cluster.json<Wire.PartitionRecords>({ path });
     for (const { key = "", offset, timestamp_ms: sentMs } of page.messages) {
       const newest = this.#newest.get(key);
       if (newest === undefined || sentMs < newest.sentMs) continue;

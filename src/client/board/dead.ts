@@ -1,5 +1,6 @@
 // Runs dead tasks again, or discards them. Each action takes only what was shown: one letter, or those up to the last one counted.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { type Client, GROUP } from "../tasks/record.ts";
 import type { Counted } from "./causes.ts";
 import { DeadSends } from "./dead-sends.ts";
@@ -86,9 +87,9 @@ async function redrive(
 ): Promise<Retried> {
   const call = callOf("redrive", set, which);
   // Even a refusal can follow some of the work, if the leader has changed in its middle.
-  const reply = await cluster.json<Retried>({ ...call, attemptsMax: 1 }).catch(() => {
+  const reply = await cluster.json<Wire.Redriven>({ ...call, attemptsMax: 1 }).catch(() => {
     sum.exact = false;
-    return cluster.json<Retried>(call);
+    return cluster.json<Wire.Redriven>(call);
   });
   for (const name of ["redriven", "copied", "skipped"] as const) sum[name] += reply[name];
   return sum;
@@ -154,7 +155,7 @@ export async function discardDead(
       : [tasks];
   let count = 0;
   for (const which of requests) {
-    const reply = await cluster.json<{ discarded: number }>(callOf("discard-dead", set, which));
+    const reply = await cluster.json<Wire.DeadDiscarded>(callOf("discard-dead", set, which));
     count += reply.discarded;
     onCount?.(count);
   }

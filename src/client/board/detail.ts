@@ -1,7 +1,7 @@
 // Reads all that is known of one task: its job, its whole record, its dead letter, its progress and its outcome.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { AyderError, unless } from "../errors.ts";
-import type { JobState } from "../listed-jobs.ts";
 import { groupPathOf, segmentOf } from "../paths.ts";
 import { type Client, GROUP, keyOf, type Outcome, stateOf } from "../tasks/record.ts";
 import { Results } from "../tasks/results.ts";
@@ -12,7 +12,6 @@ import {
   mayHaveOutcome,
   refText,
   type TaskRef,
-  type WireJob,
   withErrors,
 } from "./listed.ts";
 import { type Progress, stepsOf, type TaskFilter } from "./search.ts";
@@ -38,17 +37,7 @@ export interface TaskDetail extends ListedTask {
 }
 
 /** A job at its own address. */
-export type OwnJob = WireJob & {
-  readonly state: JobState;
-  readonly successor?: { readonly offset: number };
-};
-
-interface WireRecord {
-  readonly timestamp_ms: number;
-  readonly key?: string;
-  readonly value: string | null;
-  readonly headers?: Readonly<Record<string, string>>;
-}
+type OwnJob = Wire.JobStatus & { readonly topic: string };
 
 /** These belong to one send, and not to a copy of it. */
 const OF_SEND =
@@ -56,7 +45,7 @@ const OF_SEND =
 const OF_LETTER =
   /^(?:attempts|reason|origin_(?:topic|partition|offset|group|record|stack_trace))$/;
 
-/** The job of a task. */
+/** The job of a task. @internal */
 export async function jobOf(
   { cluster }: Client,
   set: string,
@@ -65,21 +54,20 @@ export async function jobOf(
 ): Promise<OwnJob> {
   const topic = `${set}.${ref.priority}`;
   const path = `${groupPathOf(topic, GROUP)}/jobs/${ref.partition}/${ref.offset}`;
-  return { ...(await cluster.json<OwnJob>({ path, signal })), topic };
+  return { ...(await cluster.json<Wire.JobStatus>({ path, signal })), topic };
 }
 
 async function recordAt(
   { cluster }: Client,
   topic: string,
   { partition, offset }: Letter,
-): Promise<WireRecord | undefined> {
+): Promise<Wire.Message | undefined> {
   const path = `/broker/topics/${segmentOf(topic)}/messages/${partition}/${offset}`;
-  return (await cluster.json<{ message: WireRecord }>({ path }).catch(unless("not_found")))
-    ?.message;
+  return (await cluster.json<Wire.MessageReply>({ path }).catch(unless("not_found")))?.message;
 }
 
 /** The record that a letter is a copy of. */
-function originalOf(letter: WireRecord): WireRecord {
+function originalOf(letter: Wire.Message): Wire.Message {
   const { headers = {} } = letter;
   const own = Object.entries(headers)
     .filter(([name]) => !OF_LETTER.test(name))
@@ -100,7 +88,7 @@ async function deadJobOf(
   ref: TaskRef,
   sentMs: number,
   options: Options,
-): Promise<WireJob | undefined> {
+): Promise<Wire.FoundJob | undefined> {
   const query = { header: "origin_offset", header_value: ref.offset, limit: 1 };
   const filter = { ...options, priority: ref.priority };
   for await (const step of stepsOf(ayder, set, "dead", filter, () => query)) {
@@ -138,8 +126,8 @@ export async function readTask(
         status: 404,
       },
     );
-  const { key = null, value, headers = {} } = record;
-  const whole = { key, value, value_bytes: 0, header_value: headers["task"] };
+  const { key = null, value = null, headers = {} } = record;
+  const whole = { key, value, value_bytes: 0, header_value: headers["task"] ?? "" };
   const task = listedOf(dead ? "dead" : job.state, { ...(dead ?? job), ...whole });
   const stored = async (kind: "r" | "p"): Promise<string | undefined> => {
     if (!mayHaveOutcome(task)) return undefined;

@@ -1,5 +1,6 @@
 // Drops the waiting, delayed and debounced tasks of a set.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { unless } from "../errors.ts";
 import { groupPathOf } from "../paths.ts";
 import { type Client, GROUP, PRIORITIES } from "../tasks/record.ts";
@@ -47,7 +48,7 @@ export async function emptySet(
     const body = { all: true, end_offsets: ends, limit: DISCARD_STEP };
     const call = { path: `${groupPathOf(topic, GROUP)}/discard`, body };
     for (let more = true; more; onCount?.(count)) {
-      const reply = await ayder.cluster.json<{ discarded: number; more: boolean }>(call);
+      const reply = await ayder.cluster.json<Wire.Discarded>(call);
       count += reply.discarded;
       more = reply.more;
     }
@@ -63,9 +64,7 @@ export async function planEmptying(ayder: Client, set: string): Promise<Emptying
   const parts = await Promise.all(
     PRIORITIES.map(async (priority) => {
       const topic = `${set}.${priority}`;
-      const { partition_details: partitions } = await ayder.cluster.json<{
-        partition_details: { next_offset: number }[];
-      }>({
+      const { partition_details: partitions } = await ayder.cluster.json<Wire.Topic>({
         path: `/broker/topics/${topic}?consistency=linearizable`,
       });
       const { ready, delayed } = await ayder.queues.get(topic, GROUP);

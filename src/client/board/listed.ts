@@ -1,5 +1,6 @@
 // A task as lists show it, and the short address by which people name it.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { unless } from "../errors.ts";
 import { Content } from "../messages.ts";
 import { segmentOf } from "../paths.ts";
@@ -17,25 +18,6 @@ import {
 export type TaskRef = Pick<SendAddress, "priority" | "partition" | "offset">;
 /** A place in the set's dead-letter topic. */
 export type Letter = Pick<SendAddress, "partition" | "offset">;
-
-/** A job as the node shows it. */
-export interface WireJob extends Letter {
-  readonly topic: string;
-  readonly timestamp_ms: number | null;
-  readonly key?: string | null;
-  readonly value?: string | null;
-  readonly value_bytes?: number;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly header_value?: string | undefined;
-  readonly attempts: number;
-  readonly cancelled?: true;
-  readonly merged_from?: number;
-  readonly reason?: string;
-  readonly cause?: string;
-  readonly stack_trace?: string;
-  readonly until_ms?: number;
-  readonly letter?: Letter;
-}
 
 /** The name of a record that is no task is empty. */
 export interface ListedTask extends SendAddress {
@@ -65,6 +47,9 @@ export interface ListedTask extends SendAddress {
   readonly dueMs: number | undefined;
   readonly letter: Letter | undefined;
 }
+
+/** A job, or the newest one of a cause, of which a search shows only some members. */
+type Shown = Partial<Wire.FoundJob> & Pick<Wire.FoundJob, "topic" | "partition" | "offset">;
 
 const SHOWN_BYTES = 1024;
 const STATES = {
@@ -100,8 +85,8 @@ export function refIn(set: string, text: string): TaskRef | undefined {
 export const idIn = (name: string, key: string | null | undefined): string | undefined =>
   key?.startsWith(`${name}/`) ? key.slice(name.length + 1) : undefined;
 
-/** The task of a job. */
-export function listedOf(state: keyof typeof STATES, job: WireJob): ListedTask {
+/** The task of a job. @internal */
+export function listedOf(state: keyof typeof STATES, job: Shown): ListedTask {
   const { topic, partition, offset, header_value: name = "", reason, cause, letter } = job;
   return {
     priority: topic.slice(topic.lastIndexOf(".") + 1) as Priority,
@@ -143,9 +128,7 @@ async function startsOf(
       count++
     )
       path += `&key=${encodeURIComponent(left.pop() ?? "")}`;
-    const page = await cluster
-      .json<{ keys: { key: string; value: string }[] }>({ path, signal })
-      .catch(unless("forbidden"));
+    const page = await cluster.json<Wire.KeyEntryPage>({ path, signal }).catch(unless("forbidden"));
     for (const { key, value } of page?.keys ?? []) starts.set(key, new Content(value, true).text());
   }
   return starts;

@@ -1,9 +1,10 @@
 // Searches the tasks of a set in one state, in steps that tell how far they have got.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { groupPathOf, queryOf } from "../paths.ts";
 import { type Client, GROUP, type Priority } from "../tasks/record.ts";
 import { pause } from "../waiting.ts";
-import { type ListedTask, listedOf, type WireJob, withErrors, withOutcomes } from "./listed.ts";
+import { type ListedTask, listedOf, withErrors, withOutcomes } from "./listed.ts";
 
 /** The lists of a set, with the state of their jobs. */
 export const TABS = {
@@ -69,8 +70,8 @@ export function searchPath(set: string, tab: Tab, filter: TaskFilter, more: Quer
   return `${groupPathOf(first, GROUP)}/search${query}`;
 }
 
-/** Yields the node's pages. @param more Further parameters of the next request. */
-export async function* stepsOf<Item = WireJob>(
+/** Yields the node's pages. @param more Further parameters of the next request. @internal */
+export async function* stepsOf<Item = Wire.FoundJob>(
   { cluster }: Client,
   set: string,
   tab: Tab,
@@ -81,21 +82,15 @@ export async function* stepsOf<Item = WireJob>(
   const beganMs = performance.now();
   for (let [after, searched] = [filter.after, 0]; ; ) {
     const [path, askedMs] = [searchPath(set, tab, { ...filter, after }, more()), performance.now()];
-    const page = await cluster.json<
-      Progress & {
-        jobs?: Item[];
-        causes?: Item[];
-        next_after: string | null;
-        searched_to_ms?: number;
-      }
-    >({
+    const page = await cluster.json<Wire.JobSearch>({
       path,
       signal,
     });
     const tookMs = Math.min(BURST_MS, performance.now() - askedMs);
     [after, searched] = [page.next_after ?? undefined, searched + page.searched];
     yield {
-      items: page.jobs ?? page.causes ?? [],
+      // The request decides which of the two lists the node sends.
+      items: (page.jobs ?? page.causes ?? []) as readonly Item[],
       searched,
       left: page.left,
       after,

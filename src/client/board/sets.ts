@@ -1,5 +1,6 @@
 // Finds the sets of tasks among a cluster's queues, and adds up their figures.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { AyderError } from "../errors.ts";
 import { queryOf } from "../paths.ts";
 import { type Client, GROUP, PRIORITIES } from "../tasks/record.ts";
@@ -9,18 +10,6 @@ const WORKING_MS = 10_000;
 
 type Counter = "done" | "retried" | "merged" | "runs" | "run_ms";
 type Count = Counter | "ready" | "leased" | "delayed" | "dead" | "waiting_workers";
-
-interface WireQueue extends Readonly<Record<Count, number>> {
-  readonly topic: string;
-  readonly group: string;
-  readonly dead_letter: string | null;
-  readonly paused: boolean;
-  readonly trouble: string | null;
-  readonly done_ago_ms?: number | undefined;
-  readonly done_per_second?: number;
-  readonly oldest_ready_ms?: number;
-  readonly schedules?: number;
-}
 
 /** A set of tasks. What the leader does not know is undefined. */
 export interface SetSummary {
@@ -45,8 +34,8 @@ export interface SetSummary {
   readonly counters: Readonly<Record<Counter, number>>;
 }
 
-/** The set that a queue belongs to by its names. */
-export function setOfQueue(queue: Pick<WireQueue, "topic" | "group">): string | undefined {
+/** The set that a queue belongs to by its names. @internal */
+export function setOfQueue(queue: Pick<Wire.ListedQueue, "topic" | "group">): string | undefined {
   return queue.group === GROUP
     ? /^(.+)\.(?:high|normal|low|dead)$/.exec(queue.topic)?.[1]
     : undefined;
@@ -65,12 +54,12 @@ export async function listSets(
   only?: string,
   signal?: AbortSignal,
 ): Promise<SetSummary[]> {
-  const { queues } = await cluster.json<{ queues: WireQueue[] }>({ path: setsPath(only), signal });
+  const { queues } = await cluster.json<Wire.QueuePage>({ path: setsPath(only), signal });
   return setsIn(queues).filter(({ set }) => (only ?? set) === set);
 }
 
-/** The sets among some queues. */
-export function setsIn(queues: readonly WireQueue[]): SetSummary[] {
+/** The sets among some queues. @internal */
+export function setsIn(queues: readonly Wire.ListedQueue[]): SetSummary[] {
   const byTopic = new Map(queues.filter(setOfQueue).map((one) => [one.topic, one]));
   return [...new Set(queues.map(setOfQueue))].sort().flatMap((set) => {
     const live = PRIORITIES.flatMap((priority) => byTopic.get(`${set}.${priority}`) ?? []);
@@ -96,8 +85,8 @@ export async function readSet(
 
 function summaryOf(
   set: string,
-  live: readonly WireQueue[],
-  hooks: WireQueue | undefined,
+  live: readonly Wire.ListedQueue[],
+  hooks: Wire.ListedQueue | undefined,
 ): SetSummary {
   const sum = (field: Count | "schedules" | "done_per_second"): number =>
     live.reduce((all, one) => all + (one[field] ?? 0), 0);

@@ -1,5 +1,6 @@
 // Lists the debounces and the recurring schedules of a set.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { queryOf } from "../paths.ts";
 import { type Client, PRIORITIES, type SendAddress } from "../tasks/record.ts";
 import { idIn } from "./listed.ts";
@@ -19,19 +20,7 @@ export interface ListedTimer extends Pick<SendAddress, "priority" | "name" | "id
   readonly isPaused: boolean;
 }
 
-interface WireSchedule {
-  readonly name: string;
-  readonly key?: string;
-  readonly value?: string | null;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly cron?: string;
-  readonly time_zone?: string;
-  readonly every_ms?: number;
-  readonly next_ms: readonly number[];
-  readonly paused?: boolean;
-}
-
-function timerOf(priority: SendAddress["priority"], wire: WireSchedule): ListedTimer {
+function timerOf(priority: SendAddress["priority"], wire: Wire.WholeSchedule): ListedTimer {
   const name = wire.headers?.["task"] ?? "";
   return {
     priority,
@@ -69,7 +58,7 @@ export async function* searchTimers(
     const at: number = Number(after[0]);
     const priority: SendAddress["priority"] = priorities[at] ?? "normal";
     const query: string = queryOf({ after: after.slice(1) || undefined, limit: 200 });
-    const page: { schedules: WireSchedule[]; next_after: string | null } = await cluster.json({
+    const page: Wire.WholeSchedulePage = await cluster.json({
       path: `/broker/topics/${set}.${priority}/schedules${query}`,
       signal: filter.signal,
     });

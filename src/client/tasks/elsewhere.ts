@@ -1,7 +1,8 @@
 // Runs a task's handler in another process than the one that has its lease. All that passes between the two is JSON.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { AyderError, type AyderErrorCode, chainOf } from "../errors.ts";
-import { Hold, holdOf, type Job, reasonOf, traceOf, type Verdict, type WireJob } from "../job.ts";
+import { Hold, holdOf, type Job, reasonOf, traceOf, type Verdict } from "../job.ts";
 import type { Tracing } from "../tracing.ts";
 import { Transaction } from "../transaction.ts";
 import type { JobHandler } from "../work-options.ts";
@@ -13,7 +14,8 @@ export const FOR_COMMAND = Symbol.for("ayder/worker 1");
 /** A leased task. */
 export interface Order {
   readonly topic: string;
-  readonly wire: WireJob;
+  /** @internal */
+  readonly wire: Wire.LeasedJob;
 }
 
 /** What has become of an order. */

@@ -19,6 +19,7 @@
 // An outcome at a later offset counts for this send only if that send replaced it (`#isOwn`). If
 // the watch was running before the send (`#seen`), `result` waits first and polls afterwards.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { cancelAt } from "../board/cancel.ts";
 import { refText } from "../board/listed.ts";
 import type { CallOptions } from "../cluster.ts";
@@ -156,10 +157,7 @@ export class Handle<Result> implements TaskHandle<Result> {
     return again ? { state: again } : { state: stateOf(found.value), outcome: found.value };
   }
 
-  #job(
-    offset: number,
-    signal?: AbortSignal,
-  ): Promise<{ state: JobState; successor?: { state: JobState } }> {
+  #job(offset: number, signal?: AbortSignal): Promise<Wire.JobStatus> {
     const path = `${groupPathOf(this.#topic, GROUP)}/jobs/${this.#send.partition}/${offset}`;
     return this.#shared.ayder.cluster.json({ path, signal });
   }

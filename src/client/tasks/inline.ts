@@ -46,7 +46,7 @@ export async function runInline<Result>(
   };
   let outcome: Outcome | undefined;
   for (let runs = 1; outcome === undefined; runs++) {
-    const hold = new Hold(topic, GROUP, { ...wire, attempt }, 0);
+    const hold = new Hold(topic, GROUP, { ...wire, attempt, leased_until_ms: 0 }, 0);
     const job = Object.assign(hold.job, { id, progress });
     const hooked = (isOnDead: boolean, act: (args: object) => unknown): Promise<unknown> => {
       const run = { name: headers.task, id, args: JSON.parse(value), job, txn, isOnDead };

@@ -1,6 +1,7 @@
 // Stores why the last attempt of a task has failed, until the task ends. That is only for people. So it is short, a set has few
 // such keys, and no task waits long for one. `last_errors.py` has the same rules.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import type { Cluster } from "../cluster.ts";
 import type { AyderError } from "../errors.ts";
 import { queryOf, segmentOf } from "../paths.ts";
@@ -51,7 +52,7 @@ export class LastErrors {
     this.#countedMs = performance.now();
     const path = `/kv/${segmentOf(this.#namespace)}${queryOf({ prefix: "e/", limit: KEYS_MAX })}`;
     this.#stored = this.#cluster
-      .json<{ keys: { key: string }[] }>({ path, timeoutMs: WAIT_MS })
+      .json<Wire.KeyPage>({ path, timeoutMs: WAIT_MS })
       .then(({ keys }) => new Set(keys.map(({ key }) => key)));
     return this.#stored;
   }

@@ -1,5 +1,6 @@
 // The keys in which a set of tasks has its outcomes and its progress, and the one watch that all who wait for them share.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { unless } from "../errors.ts";
 import { Entry } from "../keys.ts";
 import type { Value } from "../messages.ts";
@@ -11,11 +12,6 @@ import { type Client, keyOf, type Outcome, type SendAddress, stemOf } from "./re
 const LINGER_MS = 1000;
 const READS_MAX = 8;
 const SEEN_MAX = 1000;
-
-interface Page {
-  readonly keys: readonly { readonly key: string; readonly cas: number; readonly value: string }[];
-  readonly batch_id: number;
-}
 
 /** A value, and the offset of the send that has left it. */
 interface Found<T> {
@@ -67,7 +63,11 @@ export class Results {
     );
   }
 
-  #first(prefix: string, after: string | undefined, signal?: AbortSignal): Promise<Page> {
+  #first(
+    prefix: string,
+    after: string | undefined,
+    signal?: AbortSignal,
+  ): Promise<Wire.KeyEntryPage> {
     const query = queryOf({ values: 1, limit: 1, prefix, after });
     return this.#ayder.cluster.json({ path: `/kv/${segmentOf(this.namespace)}${query}`, signal });
   }

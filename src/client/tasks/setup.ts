@@ -1,5 +1,6 @@
 // Creates the topics and queues of a set of tasks. It changes no queue or retention that exists, so an operator's settings stay.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { type CallOptions, type Limits, withOutcome } from "../cluster.ts";
 import { AyderError, unless } from "../errors.ts";
 import { groupPathOf, queryOf, segmentOf } from "../paths.ts";
@@ -32,16 +33,10 @@ const hasQueue = async (
   // With `members`, the leader answers: a follower may not know a new queue yet.
   const path = `${groupPathOf(topic, GROUP)}?members=1`;
   const found = await cluster
-    .json<{ mode?: string }>({ ...limits, path })
+    .json<Wire.GroupOrQueue>({ ...limits, path })
     .catch(unless("not_found", "topic_not_found"));
   return found?.mode === "queue";
 };
-
-/** What the set-up reads of a topic. */
-interface Described {
-  readonly retention?: object;
-  readonly partition_details: readonly { readonly start_offset: number }[];
-}
 
 /** Creates the queue of a priority, or that of the dead letters, unless it exists. */
 async function setUpQueue(
@@ -55,7 +50,7 @@ async function setUpQueue(
   const outcomes = isDead ? [] : await outcomePrefixes(ayder, set, part, limits);
   if (await hasQueue(ayder, topic, limits)) return;
   const found = await ayder.cluster
-    .json<Described>({ ...limits, path: `/broker/topics/${topic}?consistency=linearizable` })
+    .json<Wire.Topic>({ ...limits, path: `/broker/topics/${topic}?consistency=linearizable` })
     .catch(unless("topic_not_found"));
   if (found === undefined)
     await ayder.topics.create(topic, { ...limits, partitions: 1 }).catch(unless("topic_exists"));
@@ -146,9 +141,7 @@ async function outcomePrefixes(
   const used: string[] = [];
   for (const prefix of [`r/${priority}/`, `p/${priority}/`]) {
     const path = `/kv/${segmentOf(`${set}.results`)}${queryOf({ prefix, limit: 1 })}`;
-    const page = await cluster
-      .json<{ count: number }>({ ...limits, path })
-      .catch(unless("forbidden"));
+    const page = await cluster.json<Wire.KeyPage>({ ...limits, path }).catch(unless("forbidden"));
     if (page?.count) used.push(prefix);
   }
   return used;
@@ -162,7 +155,5 @@ export async function deleteKeys(
   limits?: CallOptions,
 ): Promise<void> {
   const path = `/kv/${segmentOf(`${set}.results`)}${queryOf({ prefix })}`;
-  while (
-    (await cluster.json<{ truncated: boolean }>({ ...limits, method: "DELETE", path })).truncated
-  );
+  while ((await cluster.json<Wire.KeysDeleted>({ ...limits, method: "DELETE", path })).truncated);
 }

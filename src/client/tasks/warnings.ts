@@ -1,5 +1,6 @@
 // Tells a program where a task's delay would hold the disk.
 
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import type { Cluster, Limits } from "../cluster.ts";
 import { endsWithin } from "../waiting.ts";
 import { RETENTION_MS } from "./setup.ts";
@@ -15,7 +16,7 @@ export function delayCheck(
   const known = new Map<string, Promise<number>>();
   const read = (topic: string): Promise<number> =>
     cluster
-      .json<{ retention: { ttl_ms: number } }>({
+      .json<Wire.Topic>({
         path: `/broker/topics/${topic}`,
         timeoutMs: CHECK_MS,
         attemptsMax: 2,

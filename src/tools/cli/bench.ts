@@ -2,6 +2,7 @@
 // topic of its own, which keeps little data and is not deleted afterwards.
 
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import {
   batchWork,
   consumeWork,
@@ -62,13 +63,13 @@ export async function bench(given: Given<"bench">, output: Output): Promise<numb
 }
 
 /** Sends one request, which fails at once if the node is away. */
-function askOnce(
+function askOnce<Reply>(
   url: string,
   { token, ca }: Settings,
   act: string,
   path: string,
   body?: object,
-): Promise<unknown> {
+): Promise<Reply> {
   const connection = new Connection({ urls: [new URL("/", url)], token, ca });
   const { ayder, promptly } = connection;
   return connection.during(
@@ -146,14 +147,12 @@ async function fillFor(url: string, values: Settings, output: Output): Promise<v
 /** The offset at which a `tail` benchmark starts reading: the first record written for this run. Retention may delete older records meanwhile. */
 async function firstOffset(url: string, values: Settings): Promise<number> {
   if (values.mode !== "tail") return 0;
-  const topic = (await askOnce(
+  const topic = await askOnce<Wire.Topic>(
     url,
     values,
     `read the topic ${TOPIC}`,
     `/broker/topics/${TOPIC}`,
-  )) as {
-    readonly partition_details?: readonly { readonly next_offset: number }[];
-  };
+  );
   return Math.max(0, (topic.partition_details?.[0]?.next_offset ?? 0) - recordsToRead(values));
 }
 

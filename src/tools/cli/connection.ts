@@ -1,6 +1,7 @@
 // Connects a command to a cluster through the client library, and turns the library's errors into the command's messages.
 
 import { Ayder, AyderError, type Call } from "../../client/mod.ts";
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { routeUrl, transportOf, unavailable } from "./node-client.ts";
 import type { Token } from "./token.ts";
 
@@ -37,11 +38,9 @@ export async function preferReady(access: Access): Promise<Choice> {
   const { urls, ca } = access;
   const chosen = new AbortController();
   const signal = AbortSignal.any([chosen.signal, AbortSignal.timeout(READY_MS_MAX)]);
-  const ask = async (
-    url: URL,
-  ): Promise<{ ready?: unknown; stale?: unknown; reason?: unknown } | null> => {
+  const ask = async (url: URL): Promise<Wire.Readiness | null> => {
     const init = { ...transportOf(url, ca), redirect: "manual", signal } as const;
-    return (await fetch(routeUrl(url, "/ready"), init)).json() as Promise<object | null>;
+    return (await fetch(routeUrl(url, "/ready"), init)).json() as Promise<Wire.Readiness | null>;
   };
   // The command's own request reports why a node does not answer.
   const asked = urls.map((url) => ({ url, reply: ask(url).catch(() => null) }));
@@ -125,11 +124,11 @@ export class Connection {
 }
 
 /** Sends a request, and returns its parsed reply. */
-export type Ask = (
+export type Ask = <Reply extends object = object>(
   path: string,
   body?: object,
   headers?: Readonly<Record<string, string>>,
-) => Promise<Record<string, unknown>>;
+) => Promise<Reply>;
 
 /** Bytes are sent as they are, and an object as JSON. */
 export const bodyOf = (body: unknown): Call["body"] =>

@@ -5,18 +5,12 @@ import { isUtf8 } from "node:buffer";
 import { isFramed } from "../../base/lib/codecs/framing.ts";
 import { originTopicIn } from "../../base/model/origin-topic.ts";
 import { AyderError, type WireMessage } from "../../client/mod.ts";
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import type { Connection } from "./connection.ts";
 import type { Output } from "./terminal.ts";
 
 /** A key or a value: `json` or `error`. The text is never parsed, because that would round large integers. */
-export interface DecodedPart {
-  readonly json?: string;
-  readonly schema_id?: number;
-  readonly subject?: string;
-  readonly version?: number;
-  readonly type?: string;
-  readonly error?: string;
-}
+export type DecodedPart = NonNullable<Wire.DecodedRecords["records"][number]["value"]>;
 
 /** The two parts of a record that can be framed. */
 export type PartName = "key" | "value";
@@ -170,7 +164,7 @@ export class Decoding {
     for (;;) {
       try {
         const call = { path: DECODE_PATH, body, isRepeatable: true };
-        return (await cluster.json<{ readonly records: readonly Parts[] }>(call)).records;
+        return (await cluster.json<Wire.DecodedRecords>(call)).records;
       } catch (error) {
         if (!(this.#options.isEndless && error instanceof AyderError && error.isPassing))
           throw error;

@@ -12,6 +12,7 @@ import {
   type Membership,
 } from "../../base/model/cluster.ts";
 import { changeMembership, copyOf, type Files, META_FILE } from "../../engine/log/mod.ts";
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { askReady, configOf, readyUrl } from "./healthcheck.ts";
 import type { Output } from "./terminal.ts";
 
@@ -63,7 +64,7 @@ type State = "empty" | "member" | "unknown";
 async function stateOf({ host }: ListedNode, config: Config): Promise<State> {
   try {
     const reply = await askReady(readyUrl({ ...config, httpHost: host }));
-    const { ready, reason, empty } = (await reply.json()) as Record<string, unknown>;
+    const { ready, reason, empty } = (await reply.json()) as Partial<Wire.Readiness>;
     if (empty === true) return "empty";
     // A node that has not opened its directory yet gives this reason too.
     return typeof ready === "boolean" && reason !== "waiting_for_peers" ? "member" : "unknown";

@@ -14,8 +14,8 @@ import {
   StoredTopic,
 } from "../../engine/log/mod.ts";
 import { isLabel, LABEL_RULE, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
-import type { Fields } from "./commands/plan.ts";
 import { type Ask, Connection } from "./connection.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
@@ -155,16 +155,16 @@ interface Shape {
   readonly partitioner: string;
 }
 
-const endsOf = (topic: Record<string, unknown>): readonly number[] =>
-  (topic["partition_details"] as { next_offset: number }[]).map((one) => one.next_offset);
+const endsOf = (topic: Wire.Topic): readonly number[] =>
+  topic.partition_details.map((one) => one.next_offset);
 
 /** Why a topic that exists cannot take a backup. This is asked before it gets more partitions, which cannot be undone. */
 function obstacleIn(
-  topic: Record<string, unknown>,
+  topic: Wire.Topic,
   { partitions, partitioner }: Shape,
   hasKeys: () => boolean,
 ): string | undefined {
-  const [ends, hash = UNNAMED_PARTITIONER] = [endsOf(topic), topic["partitioner"]];
+  const [ends, hash = UNNAMED_PARTITIONER] = [endsOf(topic), topic.partitioner];
   // An interrupted restore has left all its partitions.
   if (ends.length < partitions && ends.some((end) => end > 0))
     return "it has records that are not from this backup";
@@ -212,7 +212,8 @@ class Target {
    * @param hasKeys Whether later records of a key must find the partition of the restored ones.
    */
   async open(shape: Shape, hasKeys: () => boolean): Promise<void> {
-    const show = () => this.#ask(`/broker/topics/${this.#topic}?consistency=linearizable`);
+    const show = () =>
+      this.#ask<Wire.Topic>(`/broker/topics/${this.#topic}?consistency=linearizable`);
     const found = await show().catch((error: unknown) => {
       if (refusalOf(error)["error"] === "topic_not_found") return;
       throw error;
@@ -251,11 +252,8 @@ class Target {
       counts[partition] = count;
       if (count !== this.#partitions[partition]?.found) continue;
       const path = `/broker/consume/${this.#topic}/${READER}/${partition}?offset=${count - 1}&limit=1&encoding=b64&strict=0`;
-      const { messages } = await this.#ask(path);
-      const [last] = messages as readonly {
-        readonly value_b64: string | null;
-        readonly key_b64?: string;
-      }[];
+      const { messages } = await this.#ask<Wire.PartitionRecords>(path);
+      const [last] = messages;
       if (last?.value_b64 !== base64Of(record) || last.key_b64 !== record.key?.toBase64())
         throw this.#isOther();
     }
@@ -299,13 +297,13 @@ class Target {
   async #knownGroups(): Promise<ReadonlySet<string>> {
     const known = new Set<string>();
     for (let after = ""; ; ) {
-      const page = await this.#ask(`/broker/groups/${this.#topic}?limit=1000${after}`);
-      for (const { group, partition, committed_offset: offset } of page[
-        "groups"
-      ] as readonly Fields[])
+      const page = await this.#ask<Wire.CommitPage>(
+        `/broker/groups/${this.#topic}?limit=1000${after}`,
+      );
+      for (const { group, partition, committed_offset: offset } of page.groups)
         if (offset !== null) known.add(`${partition} ${group}`);
-      if (page["next_after"] === null) return known;
-      after = `&after=${encodeURIComponent(String(page["next_after"]))}`;
+      if (page.next_after === null) return known;
+      after = `&after=${encodeURIComponent(page.next_after)}`;
     }
   }
 

@@ -6,6 +6,7 @@ import { FatalError } from "../../base/lib/fatal.ts";
 import { type CopiedRecord, headerBytes, plainOf } from "../../base/model/header-list.ts";
 import { putRecord, recordSize } from "../../base/model/record.ts";
 import { RUN_RECORDS_MAX, TRANSACTION_PARTS_MAX } from "../../base/model/transaction.ts";
+import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { type Fields, queryOf } from "./commands/plan.ts";
 import type { Ask } from "./connection.ts";
 import { NodeUnavailable } from "./node-client.ts";
@@ -142,15 +143,14 @@ export class Sender<Sent extends Outgoing> {
   async #transact(progress: object | undefined, { produce = [], kv = [] }: Parts): Promise<void> {
     const { marks } = this.#job;
     // The progress must survive the leader, whatever the node's default is.
-    const reply = await this.#ask("/broker/txn?ack=majority", {
+    const reply = await this.#ask<Wire.TransactionResult>("/broker/txn?ack=majority", {
       // Only for a retry within this run, whose first attempt may have been stored.
       idempotency_key: crypto.randomUUID(),
       expect: marks.map(({ key, cas }) => ({ kv: key, cas })),
       produce,
       kv: [...marks.map(({ key }) => ({ op: "put", key, value: progress })), ...kv],
     });
-    const written = reply["kv"] as readonly Pick<Mark, "cas">[];
-    for (const [at, mark] of marks.entries()) mark.cas = written[at]?.cas ?? 0;
+    for (const [at, mark] of marks.entries()) mark.cas = reply.kv[at]?.cas ?? 0;
   }
 
   async #produce(record: Sent, idempotencyKey: string): Promise<void> {

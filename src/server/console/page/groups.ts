@@ -1,8 +1,8 @@
 // Loads the groups and queues that exist. Every view asks in this way, so that all of them show the same ones.
 
 import type { Call } from "../../../client/mod.ts";
+import type { GroupLag } from "../../http/schemas/reply-types.ts";
 import { askAll, type Query, queryOf } from "./node.ts";
-import type { GroupLag } from "./replies.ts";
 
 /** Without `members`, the node leaves out the groups that have never committed. */
 const wholeQuery = (query: Query): Query => ({ members: 1, ...query });

@@ -1,6 +1,6 @@
 // Sets names off from the sentences that they stand in. A sentence stays a string, in which two invisible characters enclose each name.
 
-import type { Problem } from "./replies.ts";
+import type { Problem } from "../../http/schemas/reply-types.ts";
 
 /** Unicode's isolates. They also keep a name in a right-to-left script from reordering its sentence. */
 const [OPEN, CLOSE] = ["\u2068", "\u2069"];

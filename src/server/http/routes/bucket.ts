@@ -5,6 +5,7 @@ import { succeed } from "../../../base/lib/result.ts";
 import { guarded } from "../guarded.ts";
 import { jsonReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
+import { ClaimReply } from "../schemas/replies.ts";
 import type { HttpServices } from "../services.ts";
 import { withJson } from "../with-json.ts";
 
@@ -35,7 +36,7 @@ const CLAIM: RouteDoc = {
   access: "full",
   isForWholeNode: true,
   body: ClaimBody,
-  reply: v.object({ ok: v.literal(true), folder: v.string(), deleted_objects: v.number() }),
+  reply: ClaimReply,
 };
 
 /** Creates the routes of the bucket. */

@@ -536,3 +536,6 @@ export const NodeReply = v.strictObject({ ok: yes, node_id: v.string(), warnings
 
 /** Reply to the start of a compaction. */
 export const CompactReply = v.strictObject({ result: v.literal("compaction_started"), async: yes });
+
+/** Reply to the claim of a folder in the bucket. */
+export const ClaimReply = v.object({ ok: yes, folder: v.string(), deleted_objects: v.number() });

@@ -1,5 +1,6 @@
 // `ayder claim`: tells a cluster that a folder in its bucket is its own.
 
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Given } from "../parse.ts";
 import { type Plan, printOutcome, sendForJson } from "./plan.ts";
 
@@ -14,7 +15,7 @@ export function claim({ words: [folder], values: { force } }: Given<"claim">): P
   return {
     request,
     run: async (session) => {
-      const reply = await sendForJson(session, request);
+      const reply = await sendForJson<Wire.Claimed>(session, request);
       const { folder: claimed, deleted_objects: count } = reply;
       printOutcome(
         session,

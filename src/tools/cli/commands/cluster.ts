@@ -2,6 +2,10 @@
 // it reads the membership, takes the next step, and reads again. So it outlasts elections, and can be interrupted and repeated.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
+import type {
+  ClusterMember as Member,
+  Membership,
+} from "../../../server/http/schemas/reply-types.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import { ageText, barOf, sizeText } from "../terminal.ts";
@@ -13,13 +17,7 @@ import {
   type Session,
   sendForJson,
 } from "./plan.ts";
-import {
-  isLeadersView,
-  type Member,
-  type Membership,
-  membershipOf,
-  showMembers,
-} from "./status.ts";
+import { isLeadersView, membershipOf, showMembers } from "./status.ts";
 import { durationOption } from "./topics.ts";
 
 const POLL_MS = 200;

@@ -4,15 +4,17 @@ import { FatalError } from "../../../base/lib/fatal.ts";
 import { likelyUnit } from "../../../base/lib/text/time-number.ts";
 import { pastTimeIn, resolveTime, timeInDigits } from "../../../base/lib/text/time-text.ts";
 import { wordIn } from "../../../base/lib/text/words.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Given } from "../parse.ts";
 import { ageText } from "../terminal.ts";
-import { allGroups, type Group, groupPath, groupsRequest } from "./lookups.ts";
+import { allGroups, groupPath, groupsRequest } from "./lookups.ts";
 import { needed, type Plan, printOutcome, printRows, sendForJson } from "./plan.ts";
 import { printQueue } from "./queue.ts";
 
-const shown = (offset: unknown): string => (offset === null ? "-" : String(offset));
+const shown = (offset: number | null): string => (offset === null ? "-" : String(offset));
 /** Formats a consumer group's lag in time. Work queues do not report such a lag. */
-const ageOf = (ms: unknown): string => (ms === 0 || ms === undefined ? "-" : ageText(Number(ms)));
+const ageOf = (ms: number | undefined): string =>
+  ms === 0 || ms === undefined ? "-" : ageText(ms);
 
 /** Builds the request of `ayder groups`, and the function that runs the command. */
 export function groups({ values, words }: Given<"groups">): Plan {
@@ -74,10 +76,12 @@ function list(topic: string | undefined): Plan {
     request: groupsRequest(act, topic),
     run: async (session) => {
       const found = await allGroups(session, act, topic);
-      printRows(session, found, ["TOPIC", "GROUP", "BEHIND", "OLDEST"], (row) => {
-        const { topic: name, group, lag, lag_ms: lagMs } = row as Group;
-        return [name, group, lag, ageOf(lagMs)];
-      });
+      printRows(session, found, ["TOPIC", "GROUP", "BEHIND", "OLDEST"], (row) => [
+        row.topic,
+        row.group,
+        row.lag,
+        ageOf("lag_ms" in row ? row.lag_ms : undefined),
+      ]);
     },
   };
 }
@@ -85,16 +89,15 @@ function list(topic: string | undefined): Plan {
 const show = (request: Plan["request"]): Plan => ({
   request,
   run: async (session) => {
-    const reply = await sendForJson(session, request);
-    if (reply["mode"] === "queue") return printQueue(session, reply);
-    const partitions = reply["partitions"] as readonly object[];
+    const reply = await sendForJson<Wire.GroupOrQueue>(session, request);
+    if (reply.mode === "queue") return printQueue(session, reply);
     const head = ["PARTITION", "COMMITTED", "NEXT", "BEHIND", "OLDEST"];
-    printRows(session, partitions, head, (row) => [
-      Number(row["partition"]),
-      shown(row["committed_offset"]),
-      Number(row["next_offset"]),
-      Number(row["lag"]),
-      ageOf(row["lag_ms"]),
+    printRows(session, reply.partitions, head, (row) => [
+      row.partition,
+      shown(row.committed_offset),
+      row.next_offset,
+      row.lag,
+      ageOf(row.lag_ms),
     ]);
   },
 });
@@ -107,16 +110,12 @@ const reset = (request: Plan["request"], offset: number): Plan => ({
       session.output.complain(
         `--to ${offset} is read as an offset: write a time like 2025-06-01T12:00Z`,
       );
-    const { partitions, dry_run: isDryRun } = await sendForJson(session, request);
+    const { partitions, dry_run: isDryRun } = await sendForJson<Wire.GroupReset>(session, request);
     printRows(
       session,
-      partitions as readonly object[],
+      partitions,
       ["PARTITION", "COMMITTED BEFORE", isDryRun === true ? "WOULD BE" : "NOW"],
-      (row) => [
-        Number(row["partition"]),
-        shown(row["previous_offset"]),
-        shown(row["committed_offset"]),
-      ],
+      (row) => [row.partition, shown(row.previous_offset), shown(row.committed_offset)],
     );
   },
 });

@@ -3,6 +3,7 @@
 import { isUtf8 } from "node:buffer";
 import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Given } from "../parse.ts";
 import { ageText, printBytes } from "../terminal.ts";
 import { followEvents } from "./events.ts";
@@ -18,10 +19,12 @@ import {
 } from "./plan.ts";
 import { durationOption } from "./topics.ts";
 
+type Content = { readonly value: string } | { readonly value_b64: string };
+
 /** Converts the base64 value of a key to text for printing, or keeps the base64 when the value is not text. */
-function contentOf(base64: unknown): { readonly value: string } | { readonly value_b64: string } {
-  const bytes = Buffer.from(String(base64), "base64");
-  return isUtf8(bytes) ? { value: bytes.toString() } : { value_b64: String(base64) };
+function contentOf(base64: string): Content {
+  const bytes = Buffer.from(base64, "base64");
+  return isUtf8(bytes) ? { value: bytes.toString() } : { value_b64: base64 };
 }
 
 /** Decodes a key that is given as base64: no argument can contain NUL. */
@@ -55,9 +58,8 @@ export function keys({ values, words }: Given<"kv">): Plan {
     return {
       request,
       run: async (session) => {
-        const reply = await sendForJson(session, request);
-        const isDeleted = reply["deleted"] === true;
-        printOutcome(session, reply, isDeleted ? `Deleted ${what}` : `${what} has no value`);
+        const reply = await sendForJson<Wire.KeyDeleted>(session, request);
+        printOutcome(session, reply, reply.deleted ? `Deleted ${what}` : `${what} has no value`);
       },
     };
   }
@@ -73,8 +75,8 @@ export function keys({ values, words }: Given<"kv">): Plan {
     request,
     run: async (session) => {
       const body = bytes ?? (await Bun.stdin.bytes());
-      const reply = await sendForJson(session, { ...request, body });
-      printOutcome(session, reply, `Stored ${what} with cas ${reply["cas"]}`);
+      const reply = await sendForJson<Wire.KeyPut>(session, { ...request, body });
+      printOutcome(session, reply, `Stored ${what} with cas ${reply.cas}`);
     },
   };
 }
@@ -84,8 +86,8 @@ function get(what: string, path: string, isRaw: boolean): Plan {
   return {
     request,
     run: async (session) => {
-      const { value, cas } = await sendForJson(session, request);
-      if (isRaw) printBytes(session.output, Buffer.from(String(value), "base64"), "");
+      const { value, cas } = await sendForJson<Wire.KeyValue>(session, request);
+      if (isRaw) printBytes(session.output, Buffer.from(value, "base64"), "");
       else {
         const shown = contentOf(value);
         const text = "value" in shown ? shown.value : shown.value_b64;
@@ -103,19 +105,18 @@ function list(namespace: string, space: string, prefix: string | undefined): Pla
   return {
     request: requestAfter(undefined),
     run: async (session) => {
-      const found: object[] = [];
+      const found: (Omit<Wire.KeyEntry, "value"> & Content)[] = [];
       for (let after: string | undefined; ; ) {
-        const page = await sendForJson(session, requestAfter(after));
-        for (const { value, ...rest } of page["keys"] as readonly { readonly value: string }[])
-          found.push({ ...rest, ...contentOf(value) });
-        if (page["next_after"] === null) break;
-        after = String(page["next_after"]);
+        const page = await sendForJson<Wire.KeyEntryPage>(session, requestAfter(after));
+        for (const { value, ...rest } of page.keys) found.push({ ...rest, ...contentOf(value) });
+        if (page.next_after === null) break;
+        after = page.next_after;
       }
       printRows(session, found, ["KEY", "CAS", "EXPIRES", "VALUE"], (row) => [
-        String(row["key"]),
-        Number(row["cas"]),
-        row["ttl_ms"] === 0 ? "-" : `in ${ageText(Number(row["ttl_ms"]))}`,
-        String(row["value"] ?? row["value_b64"]),
+        row.key,
+        row.cas,
+        row.ttl_ms === 0 ? "-" : `in ${ageText(row.ttl_ms)}`,
+        "value" in row ? row.value : row.value_b64,
       ]);
     },
   };
@@ -135,7 +136,7 @@ function watch(namespace: string, space: string, prefix: string | undefined): Pl
 }
 
 function printChange({ output, isJson }: Session, name: string, data: string): void {
-  const { value, ...rest } = JSON.parse(data) as Readonly<Record<string, unknown>>;
+  const { value, ...rest } = JSON.parse(data) as Partial<Wire.KeyEntry>;
   const shown = value === undefined ? {} : contentOf(value);
   if (isJson) {
     output.print(JSON.stringify({ event: name, ...rest, ...shown }));
@@ -143,6 +144,6 @@ function printChange({ output, isJson }: Session, name: string, data: string): v
   }
   const text = "value" in shown ? shown.value : "value_b64" in shown ? shown.value_b64 : "";
   output.print(
-    `${output.style.dim(name.padEnd(7))}  ${output.style.bold(String(rest["key"]))}  ${text}`,
+    `${output.style.dim(name.padEnd(7))}  ${output.style.bold(String(rest.key))}  ${text}`,
   );
 }

@@ -1,16 +1,11 @@
 // What several client commands ask a node besides their own request.
 
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { NodeUnavailable } from "../node-client.ts";
-import { type Fields, type NodeRequest, queryOf, type Session, sendForJson } from "./plan.ts";
+import { type NodeRequest, queryOf, type Session, sendForJson } from "./plan.ts";
 
-/** A consumer group, as the HTTP API lists it. */
-export interface Group extends Fields {
-  readonly topic: string;
-  readonly group: string;
-  readonly mode?: string;
-  readonly lag: number;
-  readonly lag_ms?: number;
-}
+/** A consumer group or a work queue, as the HTTP API lists it. */
+type Group = Wire.AllGroups["groups"][number];
 
 /** The path of a consumer group or a work queue. */
 export const groupPath = (topic: string, group: string): string =>
@@ -26,10 +21,10 @@ export const groupsRequest = (act: string, topic?: string, after?: string): Node
 export async function allGroups(session: Session, act: string, topic?: string): Promise<Group[]> {
   const found: Group[] = [];
   for (let after: string | undefined; ; ) {
-    const page = await sendForJson(session, groupsRequest(act, topic, after));
-    found.push(...(page["groups"] as readonly Group[]));
-    if (page["next_after"] === null) return found;
-    after = String(page["next_after"]);
+    const page = await sendForJson<Wire.AllGroups>(session, groupsRequest(act, topic, after));
+    found.push(...page.groups);
+    if (page.next_after === null) return found;
+    after = page.next_after;
   }
 }
 

@@ -135,24 +135,27 @@ export const callOf = (
 });
 
 /** Sends a command's request, and returns its parsed reply. Throws `FatalError` when no node answers, or one refuses. */
-export const sendForJson = (session: Session, request: NodeRequest): Promise<Fields> =>
+export const sendForJson = <Reply extends object = object>(
+  session: Session,
+  request: NodeRequest,
+): Promise<Reply> =>
   session.connection.during(
     request.act,
     session.connection.ayder.cluster.json(callOf(session, request)),
   );
 
 /** Prints objects: as a table on a terminal, otherwise as JSON lines. */
-export function printRows(
+export function printRows<Row extends object>(
   { output, isJson }: Session,
-  rows: readonly object[],
+  rows: readonly Row[],
   head: readonly string[],
-  cellsOf: (row: Fields) => readonly Cell[],
+  cellsOf: (row: Row) => readonly Cell[],
 ): void {
   const lines = isJson
     ? rows.map((row) => JSON.stringify(row))
     : tableOf(
         head,
-        rows.map((row) => cellsOf(row as Fields)),
+        rows.map((row) => cellsOf(row)),
         output.style,
       );
   for (const line of lines) output.print(line);

@@ -2,6 +2,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { BadInput } from "../import/bad-input.ts";
 import { inputLines } from "../import/input-lines.ts";
 import type { Located } from "../import/json-values.ts";
@@ -30,10 +31,10 @@ export function produce({ values, words: [topic = ""] }: Given<"produce">): Plan
         // Each request has its own idempotency key, so it can be retried when its reply is lost.
         const query = queryOf({ ...asked, idempotency_key: crypto.randomUUID() });
         const body = Buffer.from(`${lines.map(({ text }) => text).join("\n")}\n`, "latin1");
-        const reply = await ask(path + query, body);
-        stored += Number(reply["count"]);
-        if (reply["created"] === true && !isJson) output.complain(`Created the topic ${topic}`);
-        for (const warning of (reply["warnings"] ?? []) as readonly string[]) {
+        const reply = await ask<Wire.Produced>(path + query, body);
+        stored += reply.count;
+        if (reply.created === true && !isJson) output.complain(`Created the topic ${topic}`);
+        for (const warning of reply.warnings ?? []) {
           // Requests differ in the lines and counts that their warnings name.
           const kind = warning.replaceAll(/\d+/g, "");
           if (warned.has(kind)) continue;

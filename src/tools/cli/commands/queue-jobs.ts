@@ -1,12 +1,12 @@
 // The actions of `ayder queue` on chosen jobs: lists them, sends dead ones back, and discards or cancels them.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { typedWord } from "../escape.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import { groupPath, noteMissingTopic } from "./lookups.ts";
 import {
-  type Fields,
   type NodeRequest,
   type Plan,
   printOutcome,
@@ -29,10 +29,10 @@ const LISTED_DEFAULT = 100;
 const VALUE_CHARS_MAX = 60;
 
 /** The status of a queue, to explain an outcome; undefined if the node does not give it. */
-async function statusOf(session: Session, path: string): Promise<Fields | undefined> {
+async function statusOf(session: Session, path: string): Promise<Wire.QueueInfo | undefined> {
   try {
-    const status = await sendForJson(session, { act: "show the queue", path });
-    return status["mode"] === "queue" ? status : undefined;
+    const status = await sendForJson<Wire.GroupOrQueue>(session, { act: "show the queue", path });
+    return status.mode === "queue" ? status : undefined;
   } catch (error) {
     if (error instanceof NodeUnavailable) return undefined;
     throw error;
@@ -73,11 +73,11 @@ export function listJobs(given: Given<"queue">, queue: Queue): Plan {
       let left = limit;
       let after: string | undefined;
       do {
-        const page = await sendForJson(session, pageOf(left, after));
-        const jobs = (page["jobs"] as readonly Fields[]).map((one) => ({ state, ...one }));
+        const page = await sendForJson<Wire.JobPage>(session, pageOf(left, after));
+        const jobs = page.jobs.map((one) => ({ state, ...one }));
         if (jobs.length > 0 || after === undefined) printJobs(session, jobs);
         left -= jobs.length;
-        after = (page["next_after"] as string | null) ?? undefined;
+        after = page.next_after ?? undefined;
       } while (after !== undefined && left > 0);
       if (after !== undefined) session.output.complain("There may be more jobs: raise --limit");
     },
@@ -94,10 +94,14 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
   return {
     request,
     run: async (session) => {
-      const job: Fields = { partition, offset, ...(await sendForJson(session, request)) };
+      // In JSON, the place comes first.
+      const job = Object.assign(
+        { partition, offset },
+        await sendForJson<Wire.JobStatus>(session, request),
+      );
       printJobs(session, [job]);
-      const reason = String(job["reason"]);
-      for (const text of [reason.includes("\n") && reason, job["stack_trace"]])
+      const reason = job.reason ?? "";
+      for (const text of [reason.includes("\n") && reason, job.stack_trace])
         if (!session.isJson && text)
           for (const line of `\n${text}`.split(/\r?\n/))
             session.output.print(line.replaceAll("\t", "    "));
@@ -106,28 +110,31 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
 }
 
 /** The key or the value of a job as a table shows it. */
-function contentOf(job: Fields, name: "key" | "value"): unknown {
+function contentOf(job: Wire.Job, name: "key" | "value"): unknown {
   const base64 = job[`${name}_b64`];
   return typeof base64 === "string" ? `(base64) ${base64}` : job[name];
 }
 
 /** A table has the first line of each reason, and a column of tasks if a job has one. */
-function printJobs(session: Session, jobs: readonly Fields[]): void {
+function printJobs(
+  session: Session,
+  jobs: readonly (Wire.Job & { readonly state: string })[],
+): void {
   const start = (text: unknown): string => String(text ?? "-").slice(0, VALUE_CHARS_MAX);
-  const taskOf = (job: Fields): unknown => (job["headers"] as Fields | undefined)?.["task"];
+  const taskOf = (job: Wire.Job): unknown => job.headers?.["task"];
   const task = jobs.some(taskOf) ? ["TASK"] : [];
   printRows(
     session,
     jobs,
     ["JOB", "STATE", "ATTEMPTS", ...task, "KEY", "VALUE", "REASON"],
     (job) => [
-      `${job["partition"]}:${job["offset"]}`,
-      String(job["state"]),
-      (job["attempts"] as number | undefined) ?? "-",
+      `${job.partition}:${job.offset}`,
+      job.state,
+      job.attempts ?? "-",
       ...task.map(() => start(taskOf(job))),
       start(contentOf(job, "key")),
       start(contentOf(job, "value")),
-      String(job["reason"] || "-").replace(/\r?\n.*/s, " …"),
+      (job.reason || "-").replace(/\r?\n.*/s, " …"),
     ],
   );
 }
@@ -154,7 +161,7 @@ export function discard(given: Given<"queue">, queue: Queue): Plan {
   return {
     request,
     run: async (session) => {
-      const replies = await untilNoMore(session, request);
+      const replies = await untilNoMore<Wire.Discarded>(session, request);
       const [discarded, cancelled] = [sumOf(replies, "discarded"), sumOf(replies, "cancelled")];
       const left = sumOf(replies.slice(-1), "leased");
       const words = [
@@ -168,23 +175,23 @@ export function discard(given: Given<"queue">, queue: Queue): Plan {
   };
 }
 
-async function untilNoMore(
+async function untilNoMore<Reply extends Wire.Discarded | Wire.Redriven>(
   session: Session,
   request: Plan["request"],
   jobsMax = Infinity,
-): Promise<Fields[]> {
-  const replies: Fields[] = [];
-  do replies.push(await sendForJson(session, request));
-  while (replies.at(-1)?.["more"] === true && replies.length * CHANGED_MAX < jobsMax);
+): Promise<Reply[]> {
+  const replies: Reply[] = [];
+  do replies.push(await sendForJson<Reply>(session, request));
+  while (replies.at(-1)?.more === true && replies.length * CHANGED_MAX < jobsMax);
   return replies;
 }
 
-const sumOf = (replies: readonly Fields[], name: string): number =>
+const sumOf = <Reply>(replies: readonly Reply[], name: keyof Reply): number =>
   replies.reduce((sum, reply) => sum + Number(reply[name] ?? 0), 0);
 
 /** Returns how many jobs are back. */
 async function sendBack(session: Session, request: NodeRequest, jobsMax?: number): Promise<number> {
-  const replies = await untilNoMore(session, request, jobsMax);
+  const replies = await untilNoMore<Wire.Redriven>(session, request, jobsMax);
   const [redriven, copied] = [sumOf(replies, "redriven"), sumOf(replies, "copied")];
   const sum = { ok: true, redriven, copied, skipped: sumOf(replies, "skipped") };
   const skipped = sum.skipped > 0 ? `, ${sum.skipped} skipped` : "";
@@ -207,7 +214,7 @@ export function retry(given: Given<"queue">, queue: Queue): Plan {
     run: async (session) => {
       // Jobs that die again meanwhile must not keep the command going.
       const status = await statusOf(session, queue.path);
-      await sendBack(session, request, Number(status?.["dead"] ?? Infinity));
+      await sendBack(session, request, status?.dead ?? Infinity);
     },
   };
 }
@@ -231,7 +238,7 @@ export function redrive(given: Given<"queue">): Plan {
       if (origin !== undefined) await noteMissingTopic(session, origin);
       if (group === undefined) return;
       const status = await statusOf(session, groupPath(topic, group));
-      if (Number(status?.["dead"]) > 0)
+      if (status !== undefined && status.dead > 0)
         session.output.complain(
           `redrive takes a dead-letter topic. For the dead jobs of this queue: ayder queue retry ${typedWord(topic)} ${typedWord(group)}`,
         );

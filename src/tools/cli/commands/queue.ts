@@ -2,20 +2,13 @@
 
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { durationMs } from "../../../base/lib/text/duration.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import { sizeText } from "../terminal.ts";
 import { JobCommands } from "./job-commands.ts";
 import { allGroups, groupPath, groupsRequest } from "./lookups.ts";
-import {
-  type Fields,
-  needed,
-  type Plan,
-  printOutcome,
-  printRows,
-  type Session,
-  sendForJson,
-} from "./plan.ts";
+import { needed, type Plan, printOutcome, printRows, type Session, sendForJson } from "./plan.ts";
 import { pusher } from "./push.ts";
 import { discard, listJobs, redrive, retry } from "./queue-jobs.ts";
 import { runWorker } from "./worker.ts";
@@ -102,8 +95,8 @@ function create(
   return {
     request: put,
     run: async (session) => {
-      const reply = await sendForJson(session, put);
-      printOutcome(session, reply, reply["created"] === true ? "Created" : "Changed");
+      const reply = await sendForJson<Wire.QueueSet>(session, put);
+      printOutcome(session, reply, reply.created ? "Created" : "Changed");
     },
   };
 }
@@ -114,12 +107,17 @@ function list(topic: string | undefined, only: string): Plan {
   return {
     request: groupsRequest(act, topic),
     run: async (session) => {
-      const rows: Fields[] = [];
-      for (const { topic: of, group, mode } of await allGroups(session, act, topic)) {
-        if (mode !== "queue" || (only !== "" && group !== only)) continue;
+      const rows: Wire.QueueInfo[] = [];
+      for (const listed of await allGroups(session, act, topic)) {
+        const { topic: of, group } = listed;
+        if (!("mode" in listed) || (only !== "" && group !== only)) continue;
         try {
-          const reply = await sendForJson(session, { act, path: groupPath(of, group) });
-          rows.push({ topic: of, group, ...reply });
+          const reply = await sendForJson<Wire.QueueInfo>(session, {
+            act,
+            path: groupPath(of, group),
+          });
+          // In JSON, the names come first.
+          rows.push(Object.assign({ topic: of, group }, reply));
         } catch (error) {
           // The queue or its topic may have been deleted since the list was read.
           const code = error instanceof NodeUnavailable && error.refusal["error"];
@@ -128,9 +126,12 @@ function list(topic: string | undefined, only: string): Plan {
       }
       const head = ["TOPIC", "QUEUE", "READY", "LEASED", "DELAYED", "DEAD", "PAUSED"];
       printRows(session, rows, head, (row) => [
-        String(row["topic"]),
-        String(row["group"]),
-        ...["ready", "leased", "delayed", "dead"].map((state) => Number(row[state])),
+        row.topic,
+        row.group,
+        row.ready,
+        row.leased,
+        row.delayed,
+        row.dead,
         pausedOf(row),
       ]);
     },
@@ -143,7 +144,7 @@ const show = (request: Plan["request"]): Plan => ({
 });
 
 /** Prints the message counts of a work queue, and the job that stops retention. */
-export function printQueue(session: Session, reply: Fields): void {
+export function printQueue(session: Session, reply: Wire.QueueInfo): void {
   const head = [
     "READY",
     "LEASED",
@@ -155,30 +156,28 @@ export function printQueue(session: Session, reply: Fields): void {
     "PAUSED",
   ];
   printRows(session, [reply], head, (row) => [
-    Number(row["ready"]),
-    Number(row["leased"]),
-    Number(row["delayed"]),
-    Number(row["dead"]),
-    Number(row["waiting_workers"]),
-    String(row["trouble"] ?? "-"),
-    Number(row["lost"] ?? 0),
+    row.ready,
+    row.leased,
+    row.delayed,
+    row.dead,
+    row.waiting_workers,
+    row.trouble ?? "-",
+    row.lost ?? 0,
     pausedOf(row),
   ]);
-  const job = reply["retaining_job"] as Fields | undefined;
+  const job = reply.retaining_job;
   if (job === undefined || session.isJson) return;
-  const [total, own] = [reply["retained_bytes"], job["bytes"]].map((bytes) =>
-    sizeText(Number(bytes)),
-  );
-  const until = new Date(Number(job["until_ms"])).toJSON();
+  const [total, own] = [reply.retained_bytes, job.bytes].map(sizeText);
+  const until = new Date(job.until_ms ?? Number.NaN).toJSON();
   session.output.print(
-    `Keeps about ${total} on the disk beyond the retention, ${own} of it behind job ${job["partition"]}:${job["offset"]}, which is ${job["state"]}${until ? ` until ${until}` : ""}`,
+    `Keeps about ${total} on the disk beyond the retention, ${own} of it behind job ${job.partition}:${job.offset}, which is ${job.state}${until ? ` until ${until}` : ""}`,
   );
 }
 
-function pausedOf(reply: Fields): string {
-  const { length } = (reply["paused_keys"] ?? []) as unknown[];
+function pausedOf(reply: Wire.Pauses): string {
+  const { length } = reply.paused_keys ?? [];
   const keys = length === 1 ? "1 key" : `${length} keys`;
-  return [reply["paused"] === true ? "queue" : [], length > 0 ? keys : []].flat().join(", ") || "-";
+  return [reply.paused ? "queue" : [], length > 0 ? keys : []].flat().join(", ") || "-";
 }
 
 function pause(
@@ -191,7 +190,7 @@ function pause(
   return {
     request,
     run: async (session) => {
-      const reply = await sendForJson(session, request);
+      const reply = await sendForJson<Wire.Pauses>(session, request);
       printOutcome(session, reply, `Paused: ${pausedOf(reply).replace("-", "nothing")}`);
     },
   };

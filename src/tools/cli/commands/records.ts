@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import type { WireMessage } from "../../../client/mod.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { DECODE_PATH, type DecodedMessage, Decoding, type PartName } from "../decoding.ts";
 import type { Given } from "../parse.ts";
 import { inOneWrite, type Output, printBytes } from "../terminal.ts";
@@ -9,15 +10,14 @@ import { followBatches } from "./events.ts";
 import { noteMissingTopic } from "./lookups.ts";
 import { checkSince, type Plan, queryOf, type Session, sendForJson } from "./plan.ts";
 
-/** A record, as the HTTP API returns it. */
-interface Message {
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestamp_ms: number;
-  readonly value?: string | null | undefined;
+/** The page of one partition has `next_offset`, and that of a topic `next_offsets`. */
+type Page = Partial<Wire.PartitionRecords & Wire.TopicRecords> &
+  Pick<Wire.TopicRecords, "messages" | "truncated">;
+
+/** A record whose key and value may have been decoded. One that is no text is undefined. */
+interface Shown extends Omit<Wire.Message, PartName> {
   readonly key?: string | undefined;
-  readonly value_b64?: string | null;
-  readonly key_b64?: string;
+  readonly value?: string | null | undefined;
 }
 
 const PAGE_RECORDS = 1000;
@@ -27,7 +27,7 @@ const NO_GROUP = "ayder.consume";
 /** Prints one record. With `raw`, prints only the bytes of its value. */
 function printMessage(
   { output, isJson }: Pick<Session, "output" | "isJson">,
-  message: Message,
+  message: Wire.Message,
   { raw, b64 }: Form,
 ): void {
   if (raw) printBytes(output, Buffer.from(message.value_b64 ?? "", "base64"), "\n");
@@ -35,7 +35,7 @@ function printMessage(
 }
 
 /** @param isBase64 Whether the user has asked for base64. If not, it is marked, because it could pass for text. */
-function messageText(message: Message, { style }: Output, isBase64: boolean): string {
+function messageText(message: Shown, { style }: Output, isBase64: boolean): string {
   const time = new Date(message.timestamp_ms).toISOString().replace("T", " ").slice(0, 23);
   const place = `${message.partition}:${message.offset}`;
   const marked = (base64: string | null | undefined): string | null | undefined =>
@@ -103,7 +103,7 @@ function printDecoded({ output, isJson }: Session, decoded: DecodedMessage, form
 
 /** Prints records in their order. */
 interface Printer {
-  readonly print: (messages: readonly Message[]) => Promise<void>;
+  readonly print: (messages: readonly Wire.Message[]) => Promise<void>;
   /** Names the records that could not be decoded since the last call. */
   readonly report: () => void;
 }
@@ -159,12 +159,7 @@ export function consume({ values, words: [topic = "", group] }: Given<"consume">
     let start: Readonly<Record<string, string | undefined>> = first;
     let hasRecords = false;
     for (let left = limit; left > 0; ) {
-      const page = (await sendForJson(session, requestOf(left, start))) as unknown as {
-        readonly messages: readonly Message[];
-        readonly truncated: boolean;
-        readonly next_offset?: number;
-        readonly next_offsets?: Readonly<Record<string, number>>;
-      };
+      const page = await sendForJson<Page>(session, requestOf(left, start));
       const { next_offsets: moved = { [`${partition}`]: page.next_offset ?? 0 } } = page;
       await print(page.messages);
       if (group !== undefined) await commit(session, topic, group, moved);
@@ -231,7 +226,7 @@ export function tail({ values, words: [topic = ""] }: Given<"tail">): Plan {
         if (isFirst && events.length === 0)
           await noteMissingTopic(session, topic, " yet: waiting for it");
         isFirst = false;
-        await print(events.map(({ data }) => JSON.parse(data) as Message));
+        await print(events.map(({ data }) => JSON.parse(data) as Wire.Message));
         report();
       });
     },

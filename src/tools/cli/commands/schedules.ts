@@ -2,9 +2,9 @@
 
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { timeInZone } from "../../../base/lib/text/time-text.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Given } from "../parse.ts";
 import {
-  type Fields,
   needed,
   type Plan,
   printOutcome,
@@ -46,19 +46,23 @@ export function schedules({ values, words }: Given<"schedules">): Plan {
     return plan(skips ? { ...request, body: { skip_missed: true } } : request, printOne);
   }
   if (action === "run")
-    return plan({ act: `run ${what}`, method: "POST", path: `${path}/run` }, (session, reply) =>
-      printOutcome(session, reply, `Wrote the record ${reply["partition"]}:${reply["offset"]}`),
+    return plan<Wire.ScheduleRun>(
+      { act: `run ${what}`, method: "POST", path: `${path}/run` },
+      (session, reply) =>
+        printOutcome(session, reply, `Wrote the record ${reply.partition}:${reply.offset}`),
     );
-  return plan({ act: `delete ${what}`, method: "DELETE", path }, (session, reply) =>
-    printOutcome(session, reply, reply["deleted"] ? `Deleted ${what}` : "No such schedule"),
+  return plan<Wire.ScheduleDeleted>(
+    { act: `delete ${what}`, method: "DELETE", path },
+    (session, reply) =>
+      printOutcome(session, reply, reply.deleted ? `Deleted ${what}` : "No such schedule"),
   );
 }
 
 type Values = Given<"schedules">["values"];
 
-const plan = (
+const plan = <Reply extends object>(
   request: Plan["request"],
-  print: (session: Session, reply: Fields) => void,
+  print: (session: Session, reply: Reply) => void,
 ): Plan => ({
   request,
   run: async (session) => print(session, await sendForJson(session, request)),
@@ -109,34 +113,37 @@ function recordOf({ key, partition, headers }: Values): object {
 const list = (act: string, path: string, prefix: string | undefined): Plan => ({
   request: { act, path: path + queryOf({ prefix }) },
   run: async (session) => {
-    const rows: Fields[] = [];
+    const rows: Wire.Schedule[] = [];
     let after: string | undefined;
     do {
-      const page = await sendForJson(session, { act, path: path + queryOf({ prefix, after }) });
-      rows.push(...(page["schedules"] as Fields[]));
+      const page = await sendForJson<Wire.WholeSchedulePage>(session, {
+        act,
+        path: path + queryOf({ prefix, after }),
+      });
+      rows.push(...page.schedules);
       // A topic can have a million timers, and only a table needs all of them at once.
       if (session.isJson) printSchedules(session, rows.splice(0));
-      after = (page["next_after"] as string | null) ?? undefined;
+      after = page.next_after ?? undefined;
     } while (after !== undefined);
     printSchedules(session, rows);
   },
 });
 
-const printOne = (session: Session, reply: Fields): void => printSchedules(session, [reply]);
+const printOne = (session: Session, reply: Wire.Schedule): void => printSchedules(session, [reply]);
 
-const printSchedules = (session: Session, rows: readonly Fields[]): void =>
+const printSchedules = (session: Session, rows: readonly Wire.Schedule[]): void =>
   printRows(session, rows, ["NAME", "WHEN", "NEXT", "LAST", "REFUSED"], (row) => [
-    String(row["name"]),
-    whenOf(row) + (row["until_ms"] === undefined ? "" : ` until ${timeText(row["until_ms"])}`),
-    row["paused"] ? "paused" : timeText((row["next_ms"] as number[])[0]),
-    timeText(row["last_ms"]),
-    String(row["refused"] ?? "-"),
+    row.name,
+    whenOf(row) + (row.until_ms === undefined ? "" : ` until ${timeText(row.until_ms)}`),
+    row.paused ? "paused" : timeText(row.next_ms[0]),
+    timeText(row.last_ms),
+    row.refused ?? "-",
   ]);
 
-function whenOf({ cron, time_zone: zone = "UTC", every_ms: everyMs }: Fields): string {
+function whenOf({ cron, time_zone: zone = "UTC", every_ms: everyMs }: Wire.Schedule): string {
   if (cron !== undefined) return `${cron} (${zone})`;
-  return everyMs === undefined ? "once" : `every ${Number(everyMs) / 1000} s`;
+  return everyMs === undefined ? "once" : `every ${everyMs / 1000} s`;
 }
 
-const timeText = (ms: unknown): string =>
+const timeText = (ms: number | null | undefined): string =>
   typeof ms === "number" ? new Date(ms).toISOString().replace(".000", "") : "-";

@@ -1,34 +1,14 @@
 // `ayder status`: shows the nodes of the cluster, as their leader sees them.
 
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { Connection } from "../connection.ts";
 import { ageText, type Cell } from "../terminal.ts";
-import { type Fields, type Plan, printRows, type Session, sendForJson } from "./plan.ts";
+import { type Plan, printRows, type Session, sendForJson } from "./plan.ts";
 
-/** A cluster member, as the HTTP API returns it. */
-export interface Member extends Fields {
-  readonly node_id: string;
-  readonly advertise_addr: string;
-  readonly http_addr: string;
-  readonly priority: number;
-  readonly is_voter: boolean;
-  readonly version: string | null;
-  readonly ready: boolean | null;
-  readonly connected: boolean;
-  readonly lag_entries: number | null;
-  readonly last_contact_ms: number | null;
-  /** Only a leader tells these, of the other nodes. */
-  readonly lag_bytes?: number;
-  readonly sent_bytes?: number;
-  readonly resyncing?: boolean;
-}
-
-/** The members of a cluster, as one node knows them. */
-export interface Membership {
-  readonly leader_id: string | null;
-  readonly nodes: readonly Member[];
-}
-
-type Row = Member & { readonly role: "leader" | "follower" | "learner" };
+type Row = Wire.ClusterMember & {
+  readonly is_leader: boolean;
+  readonly role: "leader" | "follower" | "learner";
+};
 
 const REQUEST = { act: "show the cluster", path: "/ha/membership" };
 /** The leader's view is not worth a longer wait. */
@@ -39,13 +19,13 @@ export const showMembers = (columns: Readonly<Record<string, (node: Row) => Cell
   request: REQUEST,
   run: async (session) => {
     const { leader_id: leaderId, nodes } = await membershipOf(session);
-    const rows = nodes.map((node) => {
+    const rows = nodes.map((node): Row => {
       const isLeader = node.node_id === leaderId;
       const role = isLeader ? "leader" : node.is_voter ? "follower" : "learner";
       return { ...node, is_leader: isLeader, role };
     });
     printRows(session, rows, Object.keys(columns), (row) =>
-      Object.values(columns).map((cellOf) => cellOf(row as Row)),
+      Object.values(columns).map((cellOf) => cellOf(row)),
     );
     if (leaderId === null)
       session.output.complain("No leader is known: the cluster takes no writes");
@@ -64,22 +44,25 @@ export const status = (): Plan =>
     ADDRESS: (node) => node.http_addr,
   });
 
-const leaderIn = ({ nodes, leader_id: leaderId }: Membership): Member | undefined =>
+const leaderIn = ({
+  nodes,
+  leader_id: leaderId,
+}: Wire.Membership): Wire.ClusterMember | undefined =>
   nodes.find(({ node_id: id }) => id === leaderId);
 
 /** Whether the leader itself has described the members. */
-export const isLeadersView = (membership: Membership): boolean =>
+export const isLeadersView = (membership: Wire.Membership): boolean =>
   typeof leaderIn(membership)?.lag_entries === "number";
 
 /** Fetches the cluster's members, from the leader if it is reachable: only the leader knows the lag of the other nodes. */
-export async function membershipOf(session: Session): Promise<Membership> {
+export async function membershipOf(session: Session): Promise<Wire.Membership> {
   const { access, connection } = session;
-  let best = (await sendForJson(session, REQUEST))["membership"] as Membership;
+  let best = (await sendForJson<Wire.ClusterReply>(session, REQUEST)).membership;
   const consult = async (through: Connection, query: string, attemptsMax: number | undefined) => {
     if (isLeadersView(best)) return;
     const call = { path: REQUEST.path + query, attemptsMax, timeoutMs: LEADER_MS_MAX };
-    const reply = await through.ayder.cluster.json<Fields>(call).catch(() => undefined);
-    const other = reply?.["membership"] as Membership | undefined;
+    const reply = await through.ayder.cluster.json<Wire.ClusterReply>(call).catch(() => undefined);
+    const other = reply?.membership;
     if (other !== undefined && other.leader_id !== null) best = other;
   };
   const directly = (url: URL) => consult(new Connection({ ...access, urls: [url] }), "", 1);

@@ -3,10 +3,10 @@
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { DURATION_RULE, durationMs } from "../../../base/lib/text/duration.ts";
 import { sizeBytes } from "../../../base/lib/text/size.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Given } from "../parse.ts";
 import { ageText, sizeText } from "../terminal.ts";
 import {
-  type Fields,
   needed,
   type Plan,
   printOutcome,
@@ -16,21 +16,8 @@ import {
   sendForJson,
 } from "./plan.ts";
 
-/** A topic, as the HTTP API returns it. */
-interface Topic extends Fields {
-  readonly topic: string;
-  readonly mode: string;
-  readonly partitions: number;
-  readonly retention: Retention;
-  readonly default_retention?: Retention;
-  readonly partitioner?: string;
-  readonly settings?: Readonly<Record<string, string>>;
-  readonly partition_details: readonly Partition[];
-  readonly groups: readonly { readonly group: string }[];
-}
-
 /** 0: not set. */
-type Retention = Readonly<Record<"ttl_ms" | "max_bytes", number>>;
+type Retention = Wire.Topic["retention"];
 type Values = Given<"topics">["values"];
 /** Settings under Kafka's names; null: the default. */
 type Settings = Readonly<Record<string, string | null>>;
@@ -38,17 +25,11 @@ type Settings = Readonly<Record<string, string | null>>;
 /** How the node shows a limit that is switched off. */
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 
-interface Partition {
-  readonly partition: number;
-  readonly start_offset: number;
-  readonly next_offset: number;
-  readonly bytes: number;
-  readonly aborted?: number;
-  readonly open_transaction?: { readonly transactional_id: string };
-}
-
-const recordsOf = ({ start_offset: start, next_offset: next, aborted = 0 }: Partition): number =>
-  next - start - aborted;
+const recordsOf = ({
+  start_offset: start,
+  next_offset: next,
+  aborted = 0,
+}: Wire.Partition): number => next - start - aborted;
 
 /** Parses a duration option like `--ttl 7d` into milliseconds; undefined when the option is not given. */
 export function durationOption(name: string, text: string | undefined): number | undefined {
@@ -72,7 +53,7 @@ export function topics({ values, words: [action = "list", name] }: Given<"topics
     return {
       request,
       run: async (session) => {
-        const reply = await sendForJson(session, request);
+        const reply = await sendForJson<Wire.TopicDeleted>(session, request);
         const { deleted_count: records } = reply;
         printOutcome(session, reply, `Deleted the topic ${topic} with ${records} records`);
       },
@@ -143,10 +124,10 @@ function create(topic: string, values: Values): Plan {
   return {
     request,
     run: async (session) => {
-      const reply = await sendForJson(session, request);
+      const reply = await sendForJson<Wire.TopicCreated>(session, request);
       const { partitions } = reply;
       printOutcome(session, reply, `The topic ${topic} has ${partitions} partitions`);
-      for (const setting of (reply["differs"] ?? []) as readonly string[])
+      for (const setting of reply.differs ?? [])
         session.output.complain(
           `The topic ${topic} exists, so ${KEPT[setting] ?? `its ${setting} stays: use ayder topics set`}`,
         );
@@ -195,12 +176,12 @@ function set(topic: string, path: string, values: Values): Plan {
     request,
     sequel: partitions === undefined ? undefined : { note: "Then:", request: growth },
     run: async (session) => {
-      if (needsCurrent) checkFixed((await sendForJson(session, readCurrent)) as Topic, values);
-      let reply = (await sendForJson(session, request)) as Topic;
+      if (needsCurrent) checkFixed(await sendForJson<Wire.Topic>(session, readCurrent), values);
+      let reply = await sendForJson<Wire.Topic>(session, request);
       // This comes last, because it cannot be undone.
       if (partitions !== undefined && partitions > reply.partitions) {
         await sendForJson(session, growth);
-        reply = (await sendForJson(session, readCurrent)) as Topic;
+        reply = await sendForJson<Wire.Topic>(session, readCurrent);
       }
       printOutcome(session, reply, settingsText(reply));
       if (!isDeleting(reply) && [ttlMs, bytesMax].some((limit) => limit && limit < UNLIMITED))
@@ -212,7 +193,10 @@ function set(topic: string, path: string, values: Values): Plan {
 }
 
 /** Throws if the options ask for a change that a topic cannot make. */
-function checkFixed({ topic, partitions, partitioner = "xxhash32" }: Topic, values: Values): void {
+function checkFixed(
+  { topic, partitions, partitioner = "xxhash32" }: Wire.Topic,
+  values: Values,
+): void {
   const refused = (why: string): FatalError =>
     new FatalError("invalid_arguments", `${why}. Nothing was changed`);
   if ((values.partitions ?? partitions) < partitions)
@@ -224,26 +208,26 @@ function checkFixed({ topic, partitions, partitioner = "xxhash32" }: Topic, valu
 const LIST: Plan = {
   request: { act: "list the topics", path: "/broker/topics" },
   run: async (session) => {
-    const found: Topic[] = [];
+    const found: Wire.Topic[] = [];
     for (let after: string | undefined; ; ) {
       const request = { ...LIST.request, path: `/broker/topics${queryOf({ after })}` };
-      const page = await sendForJson(session, request);
-      found.push(...(page["topics"] as readonly Topic[]));
+      const page = await sendForJson<Wire.TopicPage>(session, request);
+      found.push(...page.topics);
       after = found.at(-1)?.topic;
-      if (page["truncated"] !== true) break;
+      if (!page.truncated) break;
     }
     printRows(
       session,
       found,
       ["TOPIC", "PARTITIONS", "RECORDS", "SIZE", "KEPT", "GROUPS"],
       (row) => {
-        const { topic, partitions, partition_details: details, groups } = row as Topic;
+        const { topic, partitions, partition_details: details, groups } = row;
         return [
           topic,
           partitions,
           details.reduce((sum, one) => sum + recordsOf(one), 0),
           sizeText(details.reduce((sum, { bytes }) => sum + bytes, 0)),
-          keptText(row as Topic),
+          keptText(row),
           new Set(groups.map(({ group }) => group)).size,
         ];
       },
@@ -251,11 +235,11 @@ const LIST: Plan = {
   },
 };
 
-const isDeleting = ({ settings }: Topic): boolean =>
+const isDeleting = ({ settings }: Wire.Topic): boolean =>
   settings?.["cleanup.policy"]?.includes("delete") ?? true;
 
 /** The limits that are in effect. */
-function keptText(topic: Topic): string {
+function keptText(topic: Wire.Topic): string {
   const inEffect = (limit: keyof Retention): number =>
     (isDeleting(topic) && (topic.retention[limit] || topic.default_retention?.[limit])) ||
     UNLIMITED;
@@ -274,24 +258,27 @@ function exactText(ms: number): string {
   return rest > 0 ? `${first} ${exactText(rest)}` : first;
 }
 
-const settingsText = (shown: Topic): string =>
+const settingsText = (shown: Wire.Topic): string =>
   [
     `${shown.topic}: ${shown.mode}, records are kept ${keptText(shown)}`,
     `${shown.partitions} partition${shown.partitions === 1 ? "" : "s"}`,
     ...Object.entries(shown.settings ?? {}).map(([name, value]) => `${name}=${value}`),
   ].join("; ");
 
-function show(session: Session, reply: Fields): void {
+function show(session: Session, reply: Wire.Topic): void {
   if (session.isJson) {
     session.output.print(JSON.stringify(reply));
     return;
   }
-  const { partition_details: details } = reply as Topic;
-  session.output.print(settingsText(reply as Topic));
-  printRows(session, details, ["PARTITION", "FIRST", "NEXT", "RECORDS", "SIZE"], (row) => {
-    const one = row as unknown as Partition;
-    return [one.partition, one.start_offset, one.next_offset, recordsOf(one), sizeText(one.bytes)];
-  });
+  const { partition_details: details } = reply;
+  session.output.print(settingsText(reply));
+  printRows(session, details, ["PARTITION", "FIRST", "NEXT", "RECORDS", "SIZE"], (one) => [
+    one.partition,
+    one.start_offset,
+    one.next_offset,
+    recordsOf(one),
+    sizeText(one.bytes),
+  ]);
   for (const { partition, open_transaction: open } of details)
     if (open !== undefined)
       session.output.print(

@@ -4,6 +4,7 @@ import { limits } from "../../../base/config/mod.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { encodingNamed } from "../../../base/lib/text/user-text.ts";
 import { isName, NAME_RULE } from "../../../engine/topics/mod.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { type Plan, printOutcome, type Session, sendForJson } from "../commands/plan.ts";
 import type { Ask } from "../connection.ts";
 import { NodeUnavailable } from "../node-client.ts";
@@ -11,7 +12,7 @@ import type { Given } from "../parse.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import type { Decimal } from "./csv-column.ts";
 import type { TableOptions } from "./csv-rows.ts";
-import { Destination, type Topic } from "./destination.ts";
+import { Destination } from "./destination.ts";
 import { jsonRows } from "./json-rows.ts";
 import { forgetRows, type Load, progressIn, storedRowsOf, storeRows } from "./load.ts";
 import { Reporter } from "./reporter.ts";
@@ -191,7 +192,7 @@ async function checkAtNode(
   const ask: Ask = (path, body) =>
     sendForJson(session, { act, path, ...(body !== undefined && { method: "POST", body }) });
   const destination = new Destination(ask, name);
-  let topic: Topic | undefined;
+  let topic: Wire.Topic | undefined;
   try {
     topic = await destination.find();
     if (topic !== undefined) await compare(destination, files, destination.usable(topic), options);
@@ -265,7 +266,7 @@ type Compared = Load & Checked & { skipped: number };
 async function compare(
   destination: Destination,
   files: readonly Checked[],
-  topic: Topic,
+  topic: Wire.Topic,
   { partition, again: isAgain, items }: Values,
 ): Promise<{ readonly loads: readonly Compared[]; readonly startsOver: boolean }> {
   const loads: Compared[] = [];

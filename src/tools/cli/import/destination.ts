@@ -2,7 +2,7 @@
 // The keys are in the namespace of the topic's name, which every token for the topic covers.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
-import type { Partitioner } from "../../../engine/topics/mod.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Ask } from "../connection.ts";
 import { refusalOf, type Mark as SenderMark } from "../sender.ts";
 import { BadInput } from "./bad-input.ts";
@@ -28,15 +28,6 @@ export interface Mark extends SenderMark {
   readonly progress: Progress | undefined;
 }
 
-/** What an import needs to know of its topic. */
-export interface Topic {
-  readonly topic_id: number;
-  readonly partitions: number;
-  readonly partitioner?: Partitioner;
-  readonly mode: string;
-  readonly partition_details: readonly { readonly next_offset: number }[];
-}
-
 const PREFIX = "ayder-import";
 
 const codeOf = (error: unknown): unknown => refusalOf(error)["error"];
@@ -52,15 +43,14 @@ export class Destination {
   }
 
   /** Looks the topic up; undefined when it does not exist. */
-  async find(): Promise<Topic | undefined> {
+  async find(): Promise<Wire.Topic | undefined> {
     // Reading a key is linearizable, so afterwards a follower knows the current topics too.
     await this.#mark(PREFIX);
-    const found = await this.#read(`/broker/topics/${encodeURIComponent(this.name)}`);
-    return found as Topic | undefined;
+    return this.#read<Wire.Topic>(`/broker/topics/${encodeURIComponent(this.name)}`);
   }
 
   /** Looks the topic up, and creates it if necessary. */
-  async open(onCreated: () => void): Promise<Topic> {
+  async open(onCreated: () => void): Promise<Wire.Topic> {
     let topic = await this.find();
     if (topic === undefined) {
       await this.ask("/broker/topics", { name: this.name }).catch((error: unknown) => {
@@ -73,7 +63,7 @@ export class Destination {
   }
 
   /** Returns the topic. Throws `FatalError` if it takes no import. */
-  usable(topic: Topic | undefined): Topic {
+  usable(topic: Wire.Topic | undefined): Wire.Topic {
     if (topic?.mode === "sealed") return topic;
     throw new FatalError(
       "invalid_arguments",
@@ -113,15 +103,15 @@ export class Destination {
   }
 
   async #mark(name: string): Promise<Mark> {
-    const found = await this.#read(`/kv/${encodeURIComponent(this.name)}/${name}`);
+    const found = await this.#read<Wire.KeyValue>(`/kv/${encodeURIComponent(this.name)}/${name}`);
     const key = `${this.name}/${name}`;
     if (found === undefined) return { key, cas: 0, progress: undefined };
-    const progress = JSON.parse(Buffer.from(String(found["value"]), "base64").toString());
-    return { key, cas: Number(found["cas"]), progress };
+    const progress = JSON.parse(Buffer.from(found.value, "base64").toString());
+    return { key, cas: found.cas, progress };
   }
 
-  #read(path: string): Promise<Record<string, unknown> | undefined> {
-    return this.ask(path).catch((error: unknown) => {
+  #read<Reply extends object>(path: string): Promise<Reply | undefined> {
+    return this.ask<Reply>(path).catch((error: unknown) => {
       if (codeOf(error) === "not_found" || codeOf(error) === "topic_not_found") return undefined;
       throw error;
     });

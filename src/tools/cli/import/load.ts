@@ -2,18 +2,12 @@
 
 import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { RUN_RECORDS_MAX } from "../../../base/model/transaction.ts";
-
 import { choosePartition, UNNAMED_PARTITIONER } from "../../../engine/topics/mod.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Ask } from "../connection.ts";
 import { isLarge, type Outgoing, Sender } from "../sender.ts";
 import { BadInput } from "./bad-input.ts";
-import {
-  type Destination,
-  explained,
-  type Mark,
-  type Progress,
-  type Topic,
-} from "./destination.ts";
+import { type Destination, explained, type Mark, type Progress } from "./destination.ts";
 import type { Row, Rows } from "./rows.ts";
 import type { Listener } from "./source.ts";
 
@@ -25,7 +19,7 @@ const TURN_CHARS_MAX = 524_288;
 export interface Load {
   readonly rows: Rows;
   readonly marks: readonly Mark[];
-  readonly topic: Topic;
+  readonly topic: Wire.Topic;
   readonly partition: number | undefined;
   readonly isAgain: boolean;
 }
@@ -49,7 +43,7 @@ function hasherOf({ table }: Rows) {
 }
 
 /** The progress in a mark, if it is about this topic. */
-export const progressIn = (mark: Mark | undefined, topic: Topic): Progress | undefined =>
+export const progressIn = (mark: Mark | undefined, topic: Wire.Topic): Progress | undefined =>
   mark?.progress?.topic_id === topic.topic_id ? mark.progress : undefined;
 
 /** The progress of an import that starts at the first row. */
@@ -126,7 +120,7 @@ export const forgetRows = ({ ask }: Destination, load: Load): Promise<void> =>
 /** Returns a function that chooses the partition of each next row. */
 function placerOf(
   partition: number | undefined,
-  shape: () => Topic,
+  shape: () => Wire.Topic,
 ): (row: Row, key: Uint8Array | undefined) => number {
   let [rows, chars, turn] = [0, 0, Math.floor(Math.random() * shape().partitions)];
   return (row, key) => {

@@ -3,6 +3,7 @@
 
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
 import { DURATION_RULE, durationMs } from "../../../base/lib/text/duration.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { needed } from "../commands/plan.ts";
 import { awaitReady, Connection, staleText } from "../connection.ts";
 import { Decoding } from "../decoding.ts";
@@ -14,7 +15,7 @@ import { tokenOf } from "../token.ts";
 import { type Destination, destinationOf } from "./destination.ts";
 import { COLUMNS, type ColumnTypes } from "./file.ts";
 import { adoptOldFolder, OLD_COLUMNS } from "./legacy.ts";
-import { type Draft, type Partition, TopicReader } from "./reader.ts";
+import { type Draft, TopicReader } from "./reader.ts";
 
 const NAME = /^\d{16}\.parquet$/;
 const nameOf = (position: number): string => `${String(position).padStart(16, "0")}.parquet`;
@@ -239,18 +240,20 @@ class Export {
   }
 
   /** Returns the partitions of the topic. Throws if its name now belongs to another topic. */
-  async #lookUp(): Promise<readonly Partition[]> {
+  async #lookUp(): Promise<readonly Wire.Partition[]> {
     const ask = this.#connection.asking(`export ${this.#topic}`);
     // The ends that a node behind its leader shows would end the export early.
     const query = `consistency=${this.#isLocal ? "local" : "linearizable"}`;
-    const shown = await ask(`/broker/topics/${encodeURIComponent(this.#topic)}?${query}`);
-    this.#topicId ??= Number(shown["topic_id"]);
-    if (shown["topic_id"] !== this.#topicId)
+    const shown = await ask<Wire.Topic>(
+      `/broker/topics/${encodeURIComponent(this.#topic)}?${query}`,
+    );
+    this.#topicId ??= shown.topic_id;
+    if (shown.topic_id !== this.#topicId)
       throw new FatalError(
         "check_failed",
         `The topic ${this.#topic} was deleted during the export`,
       );
-    return shown["partition_details"] as readonly Partition[];
+    return shown.partition_details;
   }
 
   /** Writes and commits the next file of a partition. */

@@ -3,22 +3,15 @@
 // records. So wide topics get no smaller files, and the replacement of an uncommitted file is not cut short.
 
 import type { WireMessage } from "../../../client/mod.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Ask } from "../connection.ts";
 import type { DecodedMessage, Decoding } from "../decoding.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import { ParquetFile, RECORD_BYTES } from "./file.ts";
 
-/** A partition, as the node describes it. */
-export interface Partition {
-  readonly partition: number;
-  readonly start_offset: number;
-  readonly next_offset: number;
-  readonly bytes: number;
-}
-
 /** The records of one partition for its next file. There may be none. */
 export interface Draft {
-  readonly known: Partition;
+  readonly known: Wire.Partition;
   readonly file: ParquetFile;
   /** The offset after the group's committed one. */
   position: number;
@@ -40,28 +33,8 @@ export interface ReaderOptions {
   readonly sharedBytesMax?: number;
 }
 
-interface Page {
-  readonly messages: readonly WireMessage[];
-  readonly truncated: boolean;
-}
-
-interface PartitionPage extends Page {
-  readonly next_offset: number;
-  readonly committed_offset: number | null;
-}
-
-interface TopicPage extends Page {
-  readonly next_offsets: Readonly<Record<string, number>>;
-}
-
-interface GroupsPage {
-  readonly groups: readonly {
-    readonly group: string;
-    readonly partition: number;
-    readonly committed_offset: number | null;
-  }[];
-  readonly next_after: string | null;
-}
+type PartitionPage = Wire.InBase64<Wire.PartitionRecords>;
+type TopicPage = Wire.InBase64<Wire.TopicRecords>;
 
 const SHARED_BYTES_MAX = 32 << 20;
 /** The largest offset that `offsets` accepts. No partition reaches it, so a read from it returns no records. */
@@ -79,7 +52,7 @@ export class TopicReader {
   }
 
   /** Stores at least one draft of each partition, and at least the records below its `next_offset`. */
-  async readAll(partitions: readonly Partition[]): Promise<void> {
+  async readAll(partitions: readonly Wire.Partition[]): Promise<void> {
     const listed = await this.#listPositions();
     for (const set of setsOf(partitions, listed, this.#sharedBytesMax)) {
       const [only] = set;
@@ -89,7 +62,7 @@ export class TopicReader {
   }
 
   /** Stores drafts of all records that one node has, whatever the group has committed. It needs no leader, and no commit. */
-  async readLocal(partitions: readonly Partition[]): Promise<void> {
+  async readLocal(partitions: readonly Wire.Partition[]): Promise<void> {
     for (const known of partitions)
       for (let position = known.start_offset, isBehind = true; isBehind; ) {
         const draft = this.#draftOf(known, position);
@@ -104,7 +77,7 @@ export class TopicReader {
     // A name sorts after its prefix, and a page has all partitions of its groups.
     for (let after: string | null = [...group].slice(0, -1).join(""); after !== null; ) {
       const path = `/broker/groups/${encodeURIComponent(topic)}?after=${encodeURIComponent(after)}`;
-      const page = (await ask(path)) as unknown as GroupsPage;
+      const page: Wire.CommitPage = await ask(path);
       const rows = page.groups.filter((row) => row.group === group);
       if (rows.length > 0)
         return new Map(rows.map((row) => [row.partition, (row.committed_offset ?? -1) + 1]));
@@ -115,7 +88,7 @@ export class TopicReader {
 
   /** @param partitions The number of partitions of the topic. */
   async #readTogether(
-    set: readonly Partition[],
+    set: readonly Wire.Partition[],
     listed: ReadonlyMap<number, number>,
     partitions: number,
   ): Promise<void> {
@@ -177,7 +150,9 @@ export class TopicReader {
   }
 
   /** Takes the largest draft out of `open`, completes it by reading its partition alone, and stores it. */
-  async #finishLargest(open: Map<number, Draft>): Promise<{ known: Partition; isBehind: boolean }> {
+  async #finishLargest(
+    open: Map<number, Draft>,
+  ): Promise<{ known: Wire.Partition; isBehind: boolean }> {
     const draft = [...open.values()].reduce((largest, one) =>
       one.file.bytes > largest.file.bytes ? one : largest,
     );
@@ -185,12 +160,12 @@ export class TopicReader {
     return { known: draft.known, isBehind: await this.#finish(draft, true) };
   }
 
-  async #readAlone(known: Partition): Promise<void> {
+  async #readAlone(known: Wire.Partition): Promise<void> {
     for (let isBehind = true; isBehind; ) isBehind = await this.#readFile(known);
   }
 
   /** Reads and stores the next file of a partition. Returns whether another one is due. */
-  async #readFile(known: Partition): Promise<boolean> {
+  async #readFile(known: Wire.Partition): Promise<boolean> {
     const page = await this.#consume<PartitionPage>(`/${known.partition}`, LINEARIZABLE);
     const draft = this.#draftOf(known, (page.committed_offset ?? -1) + 1);
     await this.#add(draft, page);
@@ -215,13 +190,13 @@ export class TopicReader {
   }
 
   /** The group's current position in a partition. The node reads no records for it. */
-  async #positionOf({ partition }: Partition): Promise<number> {
+  async #positionOf({ partition }: Wire.Partition): Promise<number> {
     const query = `${LINEARIZABLE}&offset=${PAST_END}`;
     const page = await this.#consume<PartitionPage>(`/${partition}`, query);
     return (page.committed_offset ?? -1) + 1;
   }
 
-  #draftOf(known: Partition, position: number): Draft {
+  #draftOf(known: Wire.Partition, position: number): Draft {
     const file = new ParquetFile(this.#options.decoding !== undefined);
     return { known, file, position, nextOffset: position };
   }
@@ -230,11 +205,11 @@ export class TopicReader {
     return this.#options.decoding?.decode(messages) ?? messages.map((message) => ({ message }));
   }
 
-  async #consume<T extends Page>(place: string, query: string): Promise<T> {
+  async #consume<T extends PartitionPage | TopicPage>(place: string, query: string): Promise<T> {
     const { ask, topic, group, skipsDeleted } = this.#options;
     const names = `${encodeURIComponent(topic)}/${encodeURIComponent(group)}`;
     const path = `/broker/consume/${names}${place}?encoding=b64&limit=1000&${query}${skipsDeleted ? "&strict=0" : ""}`;
-    return (await ask(path)) as unknown as T;
+    return ask<T>(path);
   }
 }
 
@@ -243,12 +218,12 @@ const bytesOf = (open: ReadonlyMap<number, Draft>): number =>
 
 /** Divides the partitions into sets whose estimated backlogs fit `bytesMax` together. A larger backlog is a set of its own. */
 function setsOf(
-  partitions: readonly Partition[],
+  partitions: readonly Wire.Partition[],
   positions: ReadonlyMap<number, number>,
   bytesMax: number,
-): readonly (readonly Partition[])[] {
-  const sets: Partition[][] = [];
-  let filling: { readonly set: Partition[]; bytes: number } | undefined;
+): readonly (readonly Wire.Partition[])[] {
+  const sets: Wire.Partition[][] = [];
+  let filling: { readonly set: Wire.Partition[]; bytes: number } | undefined;
   for (const known of partitions) {
     const { partition, start_offset: start, next_offset: next } = known;
     const records = Math.max(0, next - Math.max(start, positions.get(partition) ?? 0));

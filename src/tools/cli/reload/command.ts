@@ -8,7 +8,8 @@ import {
   type Partitioner,
   UNNAMED_PARTITIONER,
 } from "../../../engine/topics/mod.ts";
-import { type Fields, type Plan, printOutcome, queryOf, type Session } from "../commands/plan.ts";
+import type * as Wire from "../../../server/http/schemas/reply-types.ts";
+import { type Plan, printOutcome, queryOf, type Session } from "../commands/plan.ts";
 import type { Ask } from "../connection.ts";
 import { openSource, type Source } from "../import/source.ts";
 import type { Given } from "../parse.ts";
@@ -107,25 +108,25 @@ class Loader {
 
   /** Returns the last line that earlier runs have stored. */
   async resume(): Promise<number> {
-    const found = await this.#find(`/kv/${this.#mark.key}?encoding=text`);
-    if (found !== undefined) this.#progress = JSON.parse(String(found["value"]));
-    this.#mark.cas = Number(found?.["cas"] ?? 0);
+    const found = await this.#find<Wire.KeyValue>(`/kv/${this.#mark.key}?encoding=text`);
+    if (found !== undefined) this.#progress = JSON.parse(found.value);
+    this.#mark.cas = found?.cas ?? 0;
     return this.#progress.line;
   }
 
   /** Creates a topic, or adds the partitions that it lacks. Throws `FatalError` if its hash would split the file's keys. */
   async provide(need: SavedTopic, source: Source): Promise<void> {
     const { topic: name, partitions, partitioner } = need;
-    const found = await this.#find(`/broker/topics/${name}`);
-    const hash = (found?.["partitioner"] ?? UNNAMED_PARTITIONER) as Partitioner;
-    const count = Number(found?.["partitions"] ?? 0);
+    const found = await this.#find<Wire.Topic>(`/broker/topics/${name}`);
+    const hash = found?.partitioner ?? UNNAMED_PARTITIONER;
+    const count = found?.partitions ?? 0;
     const wanted = { ...need, partitions: Math.max(partitions, count) };
     if (found !== undefined && hash !== partitioner && (await splitsKeys(source, wanted, hash)))
       throw new FatalError(
         "check_failed",
         `The topic ${name} has the partitioner ${hash}, and the file has ${partitioner}, so a key would be in two partitions: delete the topic, or create it with --partitioner ${partitioner}`,
       );
-    const mode = found?.["mode"] ?? "sealed";
+    const mode = found?.mode ?? "sealed";
     if (count < partitions)
       await this.#ask("/broker/topics", { name, partitions, mode, partitioner });
   }
@@ -171,8 +172,10 @@ class Loader {
   /** A large record is stored without the progress. So that first notes where to look for it. */
   async #storeLarge(line: number, record: SavedRecord): Promise<void> {
     await this.flush();
-    const { partition_details: details } = await this.#ask(`/broker/topics/${record.topic}`);
-    const end = Number((details as readonly Fields[])[record.partition]?.["next_offset"]);
+    const { partition_details: details } = await this.#ask<Wire.Topic>(
+      `/broker/topics/${record.topic}`,
+    );
+    const end = Number(details[record.partition]?.next_offset);
     const { offset = end } = this.#progress;
     if (!(await this.#holds(record, offset, end))) {
       await this.#advance({ ...this.#progress, offset });
@@ -187,11 +190,12 @@ class Loader {
     const { topic, partition } = record;
     for (let offset = from; offset < end; ) {
       const query = queryOf({ offset, limit: 1000, encoding: "b64", strict: 0 });
-      const page = await this.#ask(`/broker/consume/${topic}/ayder.reload/${partition}${query}`);
-      const messages = page["messages"] as readonly Fields[];
+      const page = await this.#ask<Wire.PartitionRecords>(
+        `/broker/consume/${topic}/ayder.reload/${partition}${query}`,
+      );
       const [key, value] = [record.key?.toBase64(), record.isNull ? null : record.value.toBase64()];
-      if (messages.some((one) => one["value_b64"] === value && one["key_b64"] === key)) return true;
-      const next = Number(page["next_offset"]);
+      if (page.messages.some((one) => one.value_b64 === value && one.key_b64 === key)) return true;
+      const next = page.next_offset;
       offset = next > offset ? next : end;
     }
     return false;
@@ -221,15 +225,15 @@ class Loader {
 
   /** Drops all event times that are too old for a topic, which would refuse them one by one. */
   async #dropTimes(topic: string, records: readonly SavedRecord[]): Promise<void> {
-    const { settings = {} } = await this.#ask(`/broker/topics/${topic}`);
-    const limitOf = (side: string) => (settings as Fields)[`message.timestamp.${side}.max.ms`];
+    const { settings = {} } = await this.#ask<Wire.Topic>(`/broker/topics/${topic}`);
+    const limitOf = (side: string) => settings[`message.timestamp.${side}.max.ms`];
     const oldestMs = Date.now() - Number(limitOf("before") ?? limitOf("difference") ?? Infinity);
     for (const record of records)
       if (record.topic === topic && record.eventTimeMs < oldestMs) record.eventTimeMs = -1;
   }
 
-  #find(path: string): Promise<Fields | undefined> {
-    return this.#ask(path).catch((error: unknown) => {
+  #find<Reply extends object>(path: string): Promise<Reply | undefined> {
+    return this.#ask<Reply>(path).catch((error: unknown) => {
       if (String(refusalOf(error)["error"]).endsWith("not_found")) return undefined;
       throw error;
     });

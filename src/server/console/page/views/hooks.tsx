@@ -1,6 +1,7 @@
 // The webhooks that the node receives: the last event of each, and what this node has refused.
 
 import type { ComponentChildren, VNode } from "preact";
+import type { Hook, HookPage } from "../../../http/schemas/reply-types.ts";
 import { type Address, href } from "../address.ts";
 import { counted, moment, relative, whole } from "../format.ts";
 import { useReply } from "../loading.ts";
@@ -10,7 +11,6 @@ import { Badge, Card, Empty, Page, Shown } from "../parts/layout.tsx";
 import { type Column, Pager, Table } from "../parts/table.tsx";
 import { Words } from "../parts/words.tsx";
 import { useProblems } from "../problems.ts";
-import type { Hook, HookPage } from "../replies.ts";
 import { ROOT } from "../root.ts";
 
 /** Each request may search the hooks' topics. */

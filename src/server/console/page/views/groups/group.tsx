@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
+import type { GroupLag, MemberList } from "../../../../http/schemas/reply-types.ts";
 import { go, href } from "../../address.ts";
 import { duration, recordsIn, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
@@ -21,7 +22,6 @@ import {
 } from "../../parts/layout.tsx";
 import { Table } from "../../parts/table.tsx";
 import { Words } from "../../parts/words.tsx";
-import type { GroupLag, MemberList } from "../../replies.ts";
 import { ROOT } from "../../root.ts";
 import "./groups.css";
 import { usePace } from "./pace.ts";

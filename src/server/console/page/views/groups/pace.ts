@@ -1,10 +1,10 @@
 // How a group keeps up, in one word and one colour. The overview and the views of groups judge by the same rules.
 
 import { REDRIVE_GROUP } from "../../../../../base/model/queue.ts";
+import type { GroupLag, Problem } from "../../../../http/schemas/reply-types.ts";
 import { counted, duration } from "../../format.ts";
 import type { Tone } from "../../parts/layout.tsx";
 import { useProblems } from "../../problems.ts";
-import type { GroupLag, Problem } from "../../replies.ts";
 
 /** The node lists no problem for a group that has been abandoned, or that it has only begun to watch. The age of its lag still tells. */
 const OLD_MS = 300_000;

@@ -1,6 +1,7 @@
 // The consumer groups of all topics, with how far each is behind.
 
 import type { VNode } from "preact";
+import type { GroupLag, GroupPage } from "../../../../http/schemas/reply-types.ts";
 import { type Address, href } from "../../address.ts";
 import { counted, duration, whole } from "../../format.ts";
 import { groupsCall } from "../../groups.ts";
@@ -8,7 +9,6 @@ import { useReply } from "../../loading.ts";
 import { named } from "../../names.ts";
 import { Badge, Bar, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { Pager, Table } from "../../parts/table.tsx";
-import type { GroupLag, GroupPage } from "../../replies.ts";
 import { Group, PROTOCOLS } from "./group.tsx";
 import { usePace } from "./pace.ts";
 import { NewGroup } from "./reset.tsx";

@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { setOfQueue } from "../../../../../client/board/mod.ts";
+import type { Problem, ProblemList } from "../../../../http/schemas/reply-types.ts";
 import { href } from "../../address.ts";
 import { allGroups } from "../../groups.ts";
 import { type Loaded, useLoaded, useReply } from "../../loading.ts";
@@ -11,7 +12,6 @@ import { CopyCurl } from "../../parts/curl.tsx";
 import { Icon } from "../../parts/icon.tsx";
 import { Shown } from "../../parts/layout.tsx";
 import { Words } from "../../parts/words.tsx";
-import type { Problem, ProblemList } from "../../replies.ts";
 import { ROOT } from "../../root.ts";
 import { problemOf } from "../groups/pace.ts";
 

@@ -2,12 +2,12 @@
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
+import type { QueueHistory, QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { counted, duration, short, whole } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";
 import { ask } from "../../node.ts";
 import { Chart } from "../../parts/chart.tsx";
 import { Card } from "../../parts/layout.tsx";
-import type { QueueHistory, QueueInfo } from "../../replies.ts";
 import { groupPath } from "../groups/reset.tsx";
 import { pointsOf, type Reading, sumOf, withReading } from "./samples.ts";
 

@@ -1,8 +1,8 @@
 // Counts the jobs that a question is about.
 
+import type { JobPage, QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { counted, whole } from "../../format.ts";
 import { ask, queryOf } from "../../node.ts";
-import type { JobPage, QueueInfo } from "../../replies.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
 
 type State = "ready" | "leased" | "delayed" | "dead";

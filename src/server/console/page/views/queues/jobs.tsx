@@ -3,6 +3,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type { Call } from "../../../../../client/mod.ts";
+import type { Job, JobPage, QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, relative, whole, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";
@@ -13,7 +14,6 @@ import { Search } from "../../parts/field.tsx";
 import { Card, Empty, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { bytesOf, Preview, textOf, ValueView } from "../../parts/value.tsx";
-import type { Job, JobPage, QueueInfo } from "../../replies.ts";
 import { useMay } from "../../rights.ts";
 import { groupPath } from "../groups/reset.tsx";
 import { Discard, JOBS_MAX, useMayTakeDead } from "./admin.tsx";

@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { setOfQueue } from "../../../../../client/board/mod.ts";
+import type { QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, size, whole, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";
@@ -10,7 +11,6 @@ import { named } from "../../names.ts";
 import { Action } from "../../parts/action.tsx";
 import { Badge, Page, Shown, Tabs } from "../../parts/layout.tsx";
 import { Words } from "../../parts/words.tsx";
-import type { QueueInfo } from "../../replies.ts";
 import { ROOT } from "../../root.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
 import { Activity } from "./activity.tsx";

@@ -1,10 +1,10 @@
 // Turns the settings of a queue into the texts of a form, and edited texts into a request.
 
 import type { Call } from "../../../../../client/mod.ts";
+import type { QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { withJson } from "../../node.ts";
 import type { Values } from "../../parts/action.tsx";
 import type { Labels } from "../../refusals.ts";
-import type { QueueInfo } from "../../replies.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
 
 /** What an empty field stands for. The node would keep the value of a setting that is left out. */

@@ -4,6 +4,7 @@ import { type ComponentProps, createContext, type VNode } from "preact";
 import { useContext, useRef, useState } from "preact/hooks";
 import { setOfQueue } from "../../../../../client/board/mod.ts";
 import type { Call } from "../../../../../client/mod.ts";
+import type { QueueInfo, QueuePage } from "../../../../http/schemas/reply-types.ts";
 import { go } from "../../address.ts";
 import { counted } from "../../format.ts";
 import { named } from "../../names.ts";
@@ -11,7 +12,6 @@ import { ask, type Fields, queryOf } from "../../node.ts";
 import { Form, FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
-import type { QueueInfo, QueuePage } from "../../replies.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
 import { DEFAULTS, LABELS, lettersOf, setCall, textsOf } from "./setting-texts.ts";
 

@@ -1,10 +1,10 @@
 // The state of a queue in one word, and why it is blocked or stuck.
 
 import type { VNode } from "preact";
+import type { QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { named, sentenceOf, unmarked } from "../../names.ts";
 import { Badge } from "../../parts/layout.tsx";
 import { useProblems } from "../../problems.ts";
-import type { QueueInfo } from "../../replies.ts";
 import type { GroupName } from "../groups/reset.tsx";
 
 /** Short jobs are done between two checks, so a queue works for this long after its last one. */

@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { GROUP, setOfQueue, setsIn, TABS } from "../../../../../client/board/mod.ts";
+import type { QueueInfo, QueuePage } from "../../../../http/schemas/reply-types.ts";
 import { type Address, href } from "../../address.ts";
 import { counted, whole } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";
@@ -10,7 +11,6 @@ import { ask, queryOf, withJson } from "../../node.ts";
 import { Icon } from "../../parts/icon.tsx";
 import { Badge, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
-import type { QueueInfo, QueuePage } from "../../replies.ts";
 import { STATES, type State } from "./jobs.tsx";
 import { Queue } from "./queue.tsx";
 import { NewQueue } from "./settings.tsx";

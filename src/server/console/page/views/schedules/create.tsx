@@ -4,13 +4,13 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { durationMs } from "../../../../../base/lib/text/duration.ts";
 import type { Call } from "../../../../../client/mod.ts";
+import type { Schedule } from "../../../../http/schemas/reply-types.ts";
 import { zonedMoment } from "../../format.ts";
 import { named } from "../../names.ts";
 import { path, withJson } from "../../node.ts";
 import { FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import type { Labels } from "../../refusals.ts";
-import type { Schedule } from "../../replies.ts";
 
 /** The path of a schedule. */
 export const schedulePath = (topic: string, name: string): string =>

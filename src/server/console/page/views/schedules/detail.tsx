@@ -2,11 +2,11 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
+import type { Schedule, WholeSchedule } from "../../../../http/schemas/reply-types.ts";
 import { zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { Shown } from "../../parts/layout.tsx";
 import { bytesOf, Preview, ValueView } from "../../parts/value.tsx";
-import type { Schedule, WholeSchedule } from "../../replies.ts";
 import { schedulePath } from "./create.tsx";
 
 /** The node sends bytes as text where it can. */

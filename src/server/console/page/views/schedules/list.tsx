@@ -1,6 +1,7 @@
 // The schedules and timers of one topic or of all, page by page: when each fires next and has fired last, with buttons to run, pause and delete it.
 
 import type { VNode } from "preact";
+import type { Schedule, SchedulePage } from "../../../../http/schemas/reply-types.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, inWords, relative, zonedMoment } from "../../format.ts";
 import { useReply } from "../../loading.ts";
@@ -11,7 +12,6 @@ import { Search } from "../../parts/field.tsx";
 import { Badge, Card, Empty, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { Words } from "../../parts/words.tsx";
-import type { Schedule, SchedulePage } from "../../replies.ts";
 import { NewSchedule, schedulePath } from "./create.tsx";
 import { Detail } from "./detail.tsx";
 import { keepRun, RunNote, runOf } from "./runs.tsx";

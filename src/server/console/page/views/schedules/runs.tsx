@@ -1,9 +1,9 @@
 // Remembers the last "Run now" of each schedule in the browser's tab. To the node, it is a record and no firing.
 
 import type { VNode } from "preact";
+import type { Schedule } from "../../../../http/schemas/reply-types.ts";
 import { href } from "../../address.ts";
 import { zonedMoment } from "../../format.ts";
-import type { Schedule } from "../../replies.ts";
 
 /** The record of a run, and its time. */
 export interface Run {

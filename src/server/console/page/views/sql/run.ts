@@ -3,8 +3,8 @@
 import { type Json, parseExactJson, writeExactJson } from "../../../../../base/lib/json/json.ts";
 import { Decimal } from "../../../../../base/lib/text/decimal.ts";
 import { AyderError, type Call } from "../../../../../client/mod.ts";
+import type { SqlReply } from "../../../../http/schemas/reply-types.ts";
 import { ayder, type Fields } from "../../node.ts";
-import type { SqlReply } from "../../replies.ts";
 import type { Cell, Rows } from "./rows.ts";
 
 const ROWS_MAX = 10_000;

@@ -1,6 +1,7 @@
 // Deletes a topic, after a question that counts all that goes with it.
 
 import type { VNode } from "preact";
+import type { QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { go } from "../../address.ts";
 import { counted, recordsIn } from "../../format.ts";
 import { allGroups } from "../../groups.ts";
@@ -8,7 +9,6 @@ import { named } from "../../names.ts";
 import { ask, askAll, type Fields, path } from "../../node.ts";
 import { Action } from "../../parts/action.tsx";
 import { Card } from "../../parts/layout.tsx";
-import type { QueueInfo } from "../../replies.ts";
 import { useMay } from "../../rights.ts";
 import { recordsOf } from "./partitions.tsx";
 

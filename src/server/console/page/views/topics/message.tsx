@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
+import type { MessageReply } from "../../../../http/schemas/reply-types.ts";
 import { href } from "../../address.ts";
 import { LOCAL } from "../../clocks.ts";
 import { relative } from "../../format.ts";
@@ -9,14 +10,14 @@ import { useLoaded } from "../../loading.ts";
 import { CopyCurl } from "../../parts/curl.tsx";
 import { Shown } from "../../parts/layout.tsx";
 import { bytesOf, Preview, textOf, ValueView } from "../../parts/value.tsx";
-import type { MessageReply } from "../../replies.ts";
 import { type Listed, lacksDecoding, loadMessage, messageCall } from "./pages.ts";
 
 /** Longer keys and header values get the view of a value. */
 const LINE_BYTES = 80;
 
+type Decoded = NonNullable<NonNullable<Listed["decoded"]>["value"]>;
 /** What the node has made of a framed key or value. */
-type Part = NonNullable<Listed["decoded"]>["value"];
+type Part = (Omit<Decoded, "error"> & { readonly error?: Decoded["error"] }) | undefined;
 
 /** The subject and version of a decoded key or value. */
 export const schemaOf = (part: Part): string | undefined =>

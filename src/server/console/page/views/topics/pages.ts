@@ -2,8 +2,8 @@
 
 import { isFramed } from "../../../../../base/lib/codecs/framing.ts";
 import type { Call } from "../../../../../client/mod.ts";
+import type { MessageReply, MessagesReply } from "../../../../http/schemas/reply-types.ts";
 import { ask, path, type Query, queryOf, wordsOf } from "../../node.ts";
-import type { MessageReply, MessagesReply } from "../../replies.ts";
 
 const PAGE_MESSAGES = 100;
 /** A search stops after so many calls, and the user decides whether it goes on. */
@@ -16,7 +16,8 @@ const DECODING_ATTEMPTS = 2;
 export type Listed = MessagesReply["messages"][number];
 
 /** The messages that a view shows. */
-export interface Page extends MessagesReply {
+export interface Page extends Omit<MessagesReply, "undecoded"> {
+  readonly undecoded?: MessagesReply["undecoded"];
   /** The search has stopped before the page was full. */
   readonly isUnfinished?: boolean;
 }
@@ -73,7 +74,7 @@ export const lacksDecoding = ({ key_b64: key, value_b64: value, decoded }: Liste
 export async function loadPage(topic: string, wanted: Query, signal: AbortSignal): Promise<Page> {
   const isForward = wanted["order"] === "oldest";
   const [ahead, behind] = isForward ? (["newer", "older"] as const) : (["older", "newer"] as const);
-  let page = await askPage(topic, { ...wanted, limit: PAGE_MESSAGES }, signal);
+  let page: Page = await askPage(topic, { ...wanted, limit: PAGE_MESSAGES }, signal);
   for (
     let calls = 1;
     calls < CALLS_MAX && page[ahead] > 0 && page.messages.length < PAGE_MESSAGES;

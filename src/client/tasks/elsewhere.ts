@@ -58,7 +58,7 @@ export const delegating =
     if (report.error !== undefined) throw report.error;
   };
 
-/** Begins an order in this process. */
+/** Begins an order in this process. @internal */
 export function begin(
   { topic, wire }: Order,
   handler: JobHandler,

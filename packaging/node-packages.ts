@@ -21,6 +21,7 @@ export const NODE_PACKAGES: readonly (keyof typeof packageFile.devDependencies)[
   "elysia",
   "hyparquet-writer",
   "jose",
+  "lru-cache",
   "papaparse",
   "preact",
   "prom-client",

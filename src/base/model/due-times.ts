@@ -1,6 +1,7 @@
 // Finds the due times of schedules. Only a leader's results enter the log, so nodes may have different rules of time zones.
 
 import { CronPattern } from "croner";
+import { LRUCache } from "lru-cache";
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { cronSearch } from "./cron-search.ts";
 import type { Refusal } from "./errors.ts";
@@ -18,7 +19,7 @@ const SYNTAX = { mode: "5-or-6-parts", sloppyRanges: true } as const;
 const FIELDS_RULE =
   "must be a cron expression with five fields (minute, hour, day, month, weekday), or six with seconds first";
 
-const parsed = new Map<string, Result<After, Refusal>>();
+const parsed = new LRUCache<string, Result<After, Refusal>>({ max: PARSED_MAX });
 
 /** The due times of a timing. @param dueMs One of them: periods are counted from it. */
 export function dueTimesOf(timing: Timing, dueMs: number): Result<After, Refusal> {
@@ -30,8 +31,6 @@ export function dueTimesOf(timing: Timing, dueMs: number): Result<After, Refusal
   }
   const key = `${timing.timeZone}\n${timing.cron}`;
   const after = parsed.get(key) ?? parse(timing.cron, timing.timeZone);
-  parsed.delete(key);
-  if (parsed.size >= PARSED_MAX) parsed.delete(parsed.keys().next().value ?? "");
   parsed.set(key, after);
   return after;
 }

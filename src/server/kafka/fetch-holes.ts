@@ -1,6 +1,7 @@
 // Remembers how far the holes reach that a connection was told of by empty batches. kafka-go does not move past such a batch, and
 // sarama may move by one offset. Their next fetch goes on where the last has ended, so it passes a long hole, and waits at the end.
 
+import { LRUCache } from "lru-cache";
 import type { Call } from "./api.ts";
 import { BatchWriter } from "./batches/batch-writer.ts";
 import { buffers } from "./buffers.ts";
@@ -18,7 +19,7 @@ interface Hole {
   readonly to: number;
 }
 
-const known = new WeakMap<AbortSignal, Map<string, Hole>>();
+const known = new WeakMap<AbortSignal, LRUCache<string, Hole>>();
 
 const nameOf = (topicId: number, partition: number): string => `${topicId} ${partition}`;
 
@@ -29,7 +30,7 @@ export function afterKnownHole(
   partition: number,
   offset: number,
 ): number {
-  const hole = known.get(connection)?.get(nameOf(topicId, partition));
+  const hole = known.get(connection)?.peek(nameOf(topicId, partition));
   return hole !== undefined && hole.from <= offset ? Math.max(offset, hole.to) : offset;
 }
 
@@ -40,12 +41,9 @@ export function withKnownHole(call: Call, wanted: Wanted, reply: PartitionReply)
   if (holeForm === "marker" || topic === undefined || reply.error !== CODE.none || to === from)
     return reply;
   const { signal: connection, broker } = call;
-  const holes = known.get(connection) ?? new Map<string, Hole>();
-  const name = nameOf(topic.id, index);
+  const holes = known.get(connection) ?? new LRUCache<string, Hole>({ max: HOLES_MAX });
   known.set(connection, holes);
-  holes.delete(name);
-  holes.set(name, { from, to });
-  for (const oldest of holes.keys()) if (holes.size > HOLES_MAX) holes.delete(oldest);
+  holes.set(nameOf(topic.id, index), { from, to });
   if (reply.holeEnd === undefined && reply.records?.length) return reply;
   if (reply.records) buffers.giveBack(reply.records);
   const writer = new BatchWriter(false, 0);

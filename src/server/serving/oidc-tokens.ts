@@ -1,6 +1,7 @@
 // The tokens of OpenID Connect that one thread knows to be genuine. Verifying takes time, so it is done once for each token.
 
 import { hash } from "node:crypto";
+import { LRUCache } from "lru-cache";
 import { fail, type Result } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 
@@ -38,7 +39,11 @@ export class OidcTokens {
   /** The fingerprints of the issuer's keys. A change replaces the set. */
   keys: ReadonlySet<string> = new Set();
   readonly #verify: (token: string) => Promise<Verified>;
-  readonly #known = new Map<string, Identity>();
+  /** With `max`, each thread would allocate all slots at its start. */
+  readonly #known = new LRUCache<string, Identity>({
+    maxSize: TOKENS_KEPT,
+    sizeCalculation: () => 1,
+  });
   readonly #pending = new Map<string, Promise<Verified>>();
 
   constructor(verify: (token: string) => Promise<Verified>) {
@@ -47,7 +52,7 @@ export class OidcTokens {
 
   /** What a verified token says; undefined for any other, and once it has expired or its key is withdrawn. */
   known(token: string): Identity | undefined {
-    const identity = this.#known.get(digestOf(token));
+    const identity = this.#known.peek(digestOf(token));
     return identity && identity.expiresMs > Date.now() && this.keys.has(identity.key)
       ? identity
       : undefined;
@@ -67,7 +72,6 @@ export class OidcTokens {
     const verified = await this.#verify(token).finally(() => this.#pending.delete(digest));
     this.#known.delete(digest);
     if (!verified.ok) return verified;
-    if (this.#known.size >= TOKENS_KEPT) this.#known.delete(this.#known.keys().next().value ?? "");
     this.#known.set(digest, verified.value);
     return verified;
   }

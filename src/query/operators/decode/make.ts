@@ -1,5 +1,6 @@
 // Creates the record decoder for a query. Parsed schemas are cached by their text (LRU).
 
+import { LRUCache } from "lru-cache";
 import { type Json, writeJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -39,8 +40,8 @@ const KEPT_BYTES_MAX = 33_554_432;
 /** Creates record decoders, and caches the most recently used. */
 export class Decoders {
   readonly #inflate: Inflate;
-  /** The cached record decoders by their decoding options, in the order of their last use. */
-  readonly #kept = new Map<string, Decoder>();
+  /** The cached record decoders by their decoding options. */
+  readonly #kept = new LRUCache<string, Decoder>({ max: KEPT_MAX });
 
   /** @param inflate Decompresses the blocks of Avro files. */
   constructor(inflate: Inflate) {
@@ -68,11 +69,7 @@ export class Decoders {
       return succeed(spec.encoding === "confluent" ? framedJsonDecoder : jsonDecoder);
     const asked = writeJson(spec as unknown as Json);
     const known = this.#kept.get(asked);
-    if (known !== undefined) {
-      this.#kept.delete(asked);
-      this.#kept.set(asked, known);
-      return succeed(known);
-    }
+    if (known !== undefined) return succeed(known);
     const made = this.#make(spec, parameter);
     if (made.ok) this.#keep(asked, made.value);
     return made;
@@ -124,12 +121,7 @@ export class Decoders {
   #keep(asked: string, decoder: Decoder): void {
     this.#kept.set(asked, decoder);
     // Measure the cache again: decoders for Avro container files grow, because they cache the schemas found in the files.
-    let bytes = this.bytes;
-    for (const [oldest, { bytes: size }] of this.#kept) {
-      if (this.#kept.size <= KEPT_MAX && bytes <= KEPT_BYTES_MAX) return;
-      this.#kept.delete(oldest);
-      bytes -= size + 2 * oldest.length;
-    }
+    while (this.bytes > KEPT_BYTES_MAX) this.#kept.pop();
   }
 }
 

@@ -1,8 +1,14 @@
-// Decides whether a webhook may go to an IP address. An address is a string of 128 bits here, and a range is its prefix.
-// An IPv4 address has the bits of its IPv4-mapped form, so both spellings get the same answer.
+// Decides whether a webhook may go to an IP address. IPv4 addresses and ranges are compared in their IPv4-mapped form, so both
+// spellings get the same answer.
 
-const MAPPED = "0".repeat(80) + "1".repeat(16);
-const BYTE = /^(0|[1-9]\d{0,2})$/;
+import { type BlockList, builtin } from "./builtins.ts";
+
+/** These prefixes of 96 bits precede an IPv4 address. A NAT64 gateway passes the connection on to that address (RFC 6052). */
+const MAPPED = "::ffff:";
+const NAT64 = "64:ff9b::";
+
+/** Global unicast is 2000::/3. That leaves out loopback, link-local, unique-local and IPv4-compatible addresses. */
+const UNICAST = ["2000::/3", `${MAPPED}0.0.0.0/96`, `${NAT64}/96`];
 
 /** The IPv4 and IPv6 ranges that are not globally reachable (IANA's special-purpose registries), and multicast. */
 const NOT_PUBLIC = [
@@ -33,48 +39,37 @@ const NOT_PUBLIC = [
  */
 export function addressGuard(allowed: boolean | readonly string[]): (address: string) => boolean {
   if (allowed === true) return () => true;
-  const exceptions = (allowed || []).map(prefixOf);
-  return (address) => {
-    const bits = bitsOf(address);
-    return bits !== undefined && (exceptions.some((it) => bits.startsWith(it)) || isPublic(bits));
+  const exceptions = listOf(allowed || [], MAPPED);
+  return (address) => isAddress(address) && (has(exceptions, address) || isPublic(address));
+}
+
+/** Whether a host is an IP address without a zone, as `URL` and resolvers spell them. */
+export const isAddress = (host: string): boolean =>
+  builtin("net").isIP(host) !== 0 && !host.includes("%");
+
+let known: { readonly unicast: BlockList; readonly notPublic: readonly BlockList[] } | undefined;
+
+function isPublic(address: string): boolean {
+  known ??= {
+    unicast: listOf(UNICAST, MAPPED),
+    notPublic: [listOf(NOT_PUBLIC, MAPPED), listOf(NOT_PUBLIC, NAT64)],
   };
+  return has(known.unicast, address) && !known.notPublic.some((list) => has(list, address));
 }
 
-/** Whether a host is an IP address, as `URL` and resolvers spell them. */
-export const isAddress = (host: string): boolean => bitsOf(host) !== undefined;
+const has = (list: BlockList, address: string): boolean =>
+  list.check(address.includes(":") ? address : MAPPED + address, "ipv6");
 
-let known: { readonly nat64: string; readonly notPublic: readonly string[] } | undefined;
-
-function isPublic(given: string): boolean {
-  known ??= { nat64: prefixOf("64:ff9b::/96"), notPublic: NOT_PUBLIC.map(prefixOf) };
-  // A NAT64 gateway passes the connection on to the IPv4 address in the last 32 bits (RFC 6052).
-  const bits = given.startsWith(known.nat64) ? MAPPED + given.slice(96) : given;
-  // Global unicast is 2000::/3. That leaves out loopback, link-local, unique-local and IPv4-compatible addresses.
-  const isUnicast = bits.startsWith(MAPPED) || bits.startsWith("001");
-  return isUnicast && !known.notPublic.some((prefix) => bits.startsWith(prefix));
-}
-
-function prefixOf(range: string): string {
-  const [, address = "", length] = /^([^/]+)(?:\/(\d+))?$/.exec(range) ?? [];
-  const bits = bitsOf(address);
-  const count = length === undefined ? 128 : Number(length) + (address.includes(":") ? 0 : 96);
-  if (bits === undefined || count > 128)
-    throw new TypeError(`${range} is no address, and no range like 10.0.0.0/8`);
-  return bits.slice(0, count);
-}
-
-const binary = (value: number, width: number): string => value.toString(2).padStart(width, "0");
-
-function bitsOf(address: string): string | undefined {
-  if (!address.includes(":")) {
-    const bytes = address.split(".");
-    const isValid = bytes.length === 4 && bytes.every((it) => BYTE.test(it) && Number(it) < 256);
-    return isValid ? MAPPED + bytes.map((byte) => binary(Number(byte), 8)).join("") : undefined;
+/** @param lead Makes an IPv6 range of an IPv4 range. */
+function listOf(ranges: readonly string[], lead: string): BlockList {
+  const list = new (builtin("net").BlockList)();
+  for (const range of ranges) {
+    const [, address = "", length] = /^([^/]+)(?:\/(\d+))?$/.exec(range) ?? [];
+    const isIpv6 = address.includes(":");
+    const bits = length === undefined ? 128 : Number(length) + (isIpv6 ? 0 : 96);
+    if (!isAddress(address) || bits > 128)
+      throw new TypeError(`${range} is no address, and no range like 10.0.0.0/8`);
+    list.addSubnet(isIpv6 ? address : lead + address, bits, "ipv6");
   }
-  if (!/^[\da-f:.]+$/i.test(address) || !URL.canParse(`http://[${address}]`)) return undefined;
-  // `URL` rewrites a dotted end as hexadecimal groups.
-  const [head = "", tail = ""] = new URL(`http://[${address}]`).hostname
-    .split("::")
-    .map((half) => (half.match(/\w+/g) ?? []).map((it) => binary(Number(`0x${it}`), 16)).join(""));
-  return head.padEnd(128 - tail.length, "0") + tail;
+  return list;
 }

@@ -4,13 +4,7 @@
 import { AyderError } from "../errors.ts";
 import { after, onAbort, orAbort } from "../waiting.ts";
 import { addressGuard, isAddress } from "./addresses.ts";
-
-/** The part of Node's `net.Socket` that a delivery uses. */
-export interface Socket {
-  on(event: string, listener: (value: never) => void): unknown;
-  write(data: Uint8Array | string, done?: () => void): unknown;
-  destroy(): unknown;
-}
+import { builtin, type Socket } from "./builtins.ts";
 
 /** How a delivery reaches its endpoint. */
 export interface NetworkOptions {
@@ -34,12 +28,6 @@ export interface Head {
 export interface Post {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
-}
-
-interface Builtins {
-  net: { connect(port: number, host: string): Socket };
-  tls: { connect(options: object): Socket };
-  "dns/promises": { lookup(name: string, options: object): Promise<{ address: string }[]> };
 }
 
 /** The most bytes before the end of the final head, interim replies included. */
@@ -166,12 +154,4 @@ function readHead(socket: Socket): Promise<Head> {
         reject(new Error(`The head of the reply has more than ${HEAD_BYTES_MAX} bytes`));
     });
   });
-}
-
-/** An `import` of these modules would break the bundles of web pages. */
-function builtin<Name extends keyof Builtins>(name: Name): Builtins[Name] {
-  const { process } = globalThis as { process?: { getBuiltinModule?(id: string): unknown } };
-  const module = process?.getBuiltinModule?.(`node:${name}`);
-  if (module === undefined) throw new TypeError("Sending webhooks needs Node 20.16 or Bun");
-  return module as Builtins[Name];
 }

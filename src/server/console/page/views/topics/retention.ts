@@ -1,5 +1,7 @@
 // The retention of a topic in words, and its limits as a user types them: `7 d`, `1.5 GiB`.
 
+import { durationMs } from "../../../../../base/lib/text/duration.ts";
+import { sizeBytes } from "../../../../../base/lib/text/size.ts";
 import { duration, size } from "../../format.ts";
 
 /** The limit that stands for none, even if there is a rule for all topics. */
@@ -10,18 +12,10 @@ const UNITS = {
   max_bytes: { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 },
 };
 
-/** Other spellings of units, in lower case and without a plural's `s`. */
-const SPELLINGS: Readonly<Record<Limit, Readonly<Record<string, number>>>> = {
-  ttl_ms: {
-    sec: 1000,
-    second: 1000,
-    minute: 60_000,
-    hour: 3_600_000,
-    day: 86_400_000,
-    w: 604_800_000,
-    week: 604_800_000,
-  },
-  max_bytes: { byte: 1, kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12 },
+/** The value of a unit in lower case. Beside the units of settings, a form takes weeks, `bytes` and plurals such as `GiBs`. */
+const UNIT_OF: Readonly<Record<Limit, (name: string) => number | undefined>> = {
+  ttl_ms: (name) => durationMs(/^(w|weeks?)$/.test(name) ? "7d" : `1${name}`),
+  max_bytes: (name) => sizeBytes(/^bytes?$/.test(name) ? "1b" : `1${name.replace(/ibs$/, "ib")}`),
 };
 
 /** One of the two limits of a retention rule. */
@@ -47,15 +41,12 @@ export function parsed(limit: Limit, text = ""): number {
   const lower = text.trim().toLowerCase();
   if (lower === "" || lower === "0") return 0;
   if (lower === "unlimited") return UNLIMITED;
-  const [, number, name] = /^(\d*\.?\d+) *([a-z]+)$/.exec(lower) ?? [];
+  const [, number, name = ""] = /^(\d*\.?\d+) *([a-z]+)$/.exec(lower) ?? [];
   if (limit === "ttl_ms" && name === "m")
     throw new Error(
       `${text.trim()} could be minutes or months. Write min for minutes, or d for days`,
     );
-  const units = Object.entries({ ...UNITS[limit], ...SPELLINGS[limit] });
-  const [, unit = 0] =
-    units.find(([one]) => [name, name?.replace(/(?<=...)s$/, "")].includes(one.toLowerCase())) ??
-    [];
+  const unit = UNIT_OF[limit](name) ?? 0;
   const value = Math.ceil(Number(number) * unit);
   if (value > 0) return Math.min(value, UNLIMITED);
   throw new Error(

@@ -1,5 +1,6 @@
 // Reads amounts, durations and times as people and exports write them, for SQL's `to_number` and `to_time`.
 
+import { MONTHS } from "../../base/lib/text/calendar.ts";
 import { instantOf } from "./time-filter.ts";
 
 /** A value of SQL that is neither null nor bytes. */
@@ -97,7 +98,7 @@ export function toTime(value: Scalar, order?: unknown): string | undefined {
     : Temporal.Instant.fromEpochNanoseconds(nanos).toString({ fractionalSecondDigits: 9 });
 }
 
-const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
+const LOWER_MONTHS = MONTHS.map((name) => name.toLowerCase());
 const TIME_OF_DAY = String.raw`(?:(?:,? |T| at )(?<hour>\d\d?)(?<rest>:[\d:.]+) ?(?<half>[ap]m)?)?`;
 const ZONE = String.raw`(?: ?(?<zone>Z|UTC|GMT|[+-]\d\d(?::?\d\d)?))?`;
 const WEEKDAY = "(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]{0,6},? )?";
@@ -128,7 +129,7 @@ function yearFirst(text: string, order: unknown): string {
     zone = "",
   } = found?.groups ?? {};
   const [one = 0, two = 0] = [first, second].map(
-    (part) => MONTHS.indexOf(part.slice(0, 3).toLowerCase()) + 1,
+    (part) => LOWER_MONTHS.indexOf(part.slice(0, 3).toLowerCase()) + 1,
   );
   const isOpen = known === undefined && one + two === 0;
   if (year === undefined || (isOpen && order !== "dmy" && order !== "mdy")) return text;

@@ -1,6 +1,7 @@
 // Reads the timestamp of a record for queries, in milliseconds, and formats times as ISO 8601. This file never reads the clock.
 
 import { type Result, succeed } from "../../base/lib/result.ts";
+import { isoDay } from "../../base/lib/text/calendar.ts";
 import { Decimal, type Numeric } from "../../base/lib/text/decimal.ts";
 import { likelyUnit, type TimeUnit, UNIT_NAMES } from "../../base/lib/text/time-number.ts";
 import { timeInDigits, timeInText } from "../../base/lib/text/time-text.ts";
@@ -141,28 +142,6 @@ export class NewestTimes {
 }
 
 const pad = (value: number, digits: number): string => String(value).padStart(digits, "0");
-
-/** The ISO 8601 date that is `days` days after 1970-01-01. Algorithm: Howard Hinnant's `civil_from_days`. */
-export function isoDay(days: number): string {
-  const shifted = days + 719_468;
-  const era = Math.floor(shifted / 146_097);
-  const dayOfEra = shifted - era * 146_097;
-  const yearOfEra = Math.floor(
-    (dayOfEra -
-      Math.floor(dayOfEra / 1460) +
-      Math.floor(dayOfEra / 36_524) -
-      Math.floor(dayOfEra / 146_096)) /
-      365,
-  );
-  const dayOfYear =
-    dayOfEra - (365 * yearOfEra + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100));
-  const shiftedMonth = Math.floor((5 * dayOfYear + 2) / 153);
-  const day = dayOfYear - Math.floor((153 * shiftedMonth + 2) / 5) + 1;
-  const month = shiftedMonth < 10 ? shiftedMonth + 3 : shiftedMonth - 9;
-  const year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0);
-  const shown = year < 0 ? `-${pad(-year, 6)}` : year > 9999 ? `+${pad(year, 6)}` : pad(year, 4);
-  return `${shown}-${pad(month, 2)}-${pad(day, 2)}`;
-}
 
 /**
  * A time as ISO 8601 without a time zone. @param unitsPerSecond The unit of `value`: a thousand, a million or a billion per

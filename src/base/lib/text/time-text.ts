@@ -1,6 +1,7 @@
 // Reads a time from a text in one of the formats that logs, databases and HTTP use. Without a time zone it is UTC.
 // Formats in which day and month can be confused, such as 01/06/2025, are not times.
 
+import { DAY_MS, daysOf, MONTHS } from "./calendar.ts";
 import { DURATION_RULE, durationMs } from "./duration.ts";
 
 /** Matches ISO 8601 times like 2024-05-01T10:00:00.123Z, and the variants with a space that databases write: 2024-05-01 10:00:00+00. */
@@ -18,22 +19,6 @@ const ACCESS_LOG =
 
 const CHARS_MIN = 10;
 const CHARS_MAX = 40;
-const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-const MONTH_DAYS = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-const DAY_MS = 86_400_000;
-
-const isLeap = (year: number): boolean => (year % 4 === 0 && year % 100 !== 0) || year % 400 === 0;
-
-/** Days from 1970-01-01 to a date in the Gregorian calendar. Algorithm: Howard Hinnant's `days_from_civil`. */
-function daysFromCivil(year: number, month: number, day: number): number {
-  const shifted = month <= 2 ? year - 1 : year;
-  const era = Math.floor(shifted / 400);
-  const yearOfEra = shifted - era * 400;
-  const dayOfYear = Math.floor((153 * (month + (month > 2 ? -3 : 9)) + 2) / 5) + day - 1;
-  const dayOfEra =
-    yearOfEra * 365 + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100) + dayOfYear;
-  return era * 146_097 + dayOfEra - 719_468;
-}
 
 function zoneMs(zone: string | undefined): number | undefined {
   if (zone === undefined || !/^[+-]/.test(zone)) return 0;
@@ -54,20 +39,13 @@ export function timeInText(text: string): number | undefined {
   const number = (name: string): number => Number(parts[name] ?? "0");
   const [year, day] = [number("year"), number("day")];
   const month = number("month") || MONTHS.indexOf(parts["month"] ?? "") + 1;
-  const days = month === 2 && isLeap(year) ? 29 : MONTH_DAYS[month - 1];
-  if (days === undefined || day < 1 || day > days) return undefined;
+  const days = daysOf(year, month, day);
+  if (days === undefined) return undefined;
   const [hour, minute, second] = [number("hour"), number("minute"), number("second")];
   const zone = zoneMs(parts["zone"]);
   if (hour > 23 || minute > 59 || second > 59 || zone === undefined) return undefined;
   const millis = Number((parts["fraction"] ?? "").padEnd(3, "0").slice(0, 3));
-  return (
-    daysFromCivil(year, month, day) * DAY_MS +
-    hour * 3_600_000 +
-    minute * 60_000 +
-    second * 1000 +
-    millis -
-    zone
-  );
+  return days * DAY_MS + hour * 3_600_000 + minute * 60_000 + second * 1000 + millis - zone;
 }
 
 /** Like `timeInText`, but a time without a zone is in `timeZone`. Throws a `RangeError` if it needs that zone, and it is unknown. */

@@ -1,7 +1,8 @@
 // Converts Avro values without a JSON equivalent: bytes to base64, decimals to exact texts, dates and times to ISO 8601.
 
+import { isoDay } from "../../../base/lib/text/calendar.ts";
 import type { Value } from "../compare.ts";
-import { isoDay, isoMoment } from "../time.ts";
+import { isoMoment } from "../time.ts";
 import type { Logical } from "./avro-logical.ts";
 import { type Integer, Tap } from "./avro-tap.ts";
 import { decimalOf, isPaddedScale, paddedDecimalOf } from "./conventions.ts";

@@ -10,9 +10,9 @@ import type {
   Struct,
   Timestamp,
 } from "@bufbuild/protobuf/wkt";
+import { isoDay } from "../../../base/lib/text/calendar.ts";
 import type { Fields, Value } from "../compare.ts";
 import { setField } from "../path.ts";
-import { isoDay } from "../time.ts";
 import { decimalOf } from "./conventions.ts";
 import { floatValue } from "./floats.ts";
 

@@ -1,8 +1,9 @@
 // Tests how queries parse timestamps in record fields, compared with JavaScript's `Date`.
 
 import { describe, expect, test } from "bun:test";
+import { isoDay } from "../../../../src/base/lib/text/calendar.ts";
 import { timeInText } from "../../../../src/base/lib/text/time-text.ts";
-import { isoDay, isoMoment, timeOf } from "../../../../src/query/operators/time.ts";
+import { isoMoment, timeOf } from "../../../../src/query/operators/time.ts";
 
 const MAY = Date.UTC(2024, 4, 1, 10);
 

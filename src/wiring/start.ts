@@ -3,15 +3,14 @@
 // The order matters:
 //
 // 1. Install the signal handlers, and check the addresses before a data directory is created.
-// 2. Lock and open the data directory, and create the listeners. They begin with `WAITING_BROKER`,
-//    the stand-in for a node without a log.
+// 2. Lock and open the data directory, and create the listeners. They have no broker yet.
 // 3. A cluster member listens at once, because it may wait long for its peers.
 // 4. Open the node, which recovers its log, and start the timer.
-// 5. Give the listeners the real broker. A single node listens only now.
+// 5. Give the listeners the broker. A single node listens only now.
 // 6. Start the watchdog of the event loop, which recovery would have set off.
 //
 // The parts refer to each other, so some get functions that are called only later. During a
-// re-sync, the listeners have the stand-in again.
+// re-sync, the listeners have no broker again.
 
 import { existsSync } from "node:fs";
 import {
@@ -37,7 +36,7 @@ import type { Logger } from "../base/lib/runtime/logger.ts";
 import { LoopTrace } from "../base/lib/runtime/loop-trace.ts";
 import { type Every, sharedTimer } from "../base/lib/runtime/periodic.ts";
 import type { HttpWay } from "../base/model/cluster.ts";
-import { type Broker, NodeProbe, WAITING_BROKER } from "../engine/broker/mod.ts";
+import { type Broker, NodeProbe } from "../engine/broker/mod.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
 import type { Transport } from "../engine/replica/mod.ts";
 import { QueryProcesses } from "../query/runner/mod.ts";
@@ -93,8 +92,7 @@ export async function startNode(
   let isServing = false;
   const every = sharedTimer(tickMsOf(config), () => (isServing ? tickStrideOf(config, node) : 1));
   const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
-  const peers = () =>
-    serving.broker === WAITING_BROKER ? undefined : probeOf(node, disk)().cluster().peers;
+  const peers = () => serving.liveBroker && probeOf(node, disk)().cluster().peers;
   const httpDeps = { logger, trace, monitor, every, wayTo, peers };
   const http: HttpServer = createHttp(serving, httpDeps, () => metrics());
   const kafka = await kafkaOf(serving, http, logger);
@@ -118,13 +116,13 @@ export async function startNode(
     sink: serving.completions,
     bucket: bucket?.start,
     onReplaced: () => {
-      serving.broker = WAITING_BROKER;
+      serving.liveBroker = undefined;
       trace.pause(true);
     },
     onLive: () => {
       if (!isServing) return;
       trace.pause(false);
-      serving.broker = node.live?.broker ?? WAITING_BROKER;
+      serving.liveBroker = node.live?.broker;
     },
   });
   const first = await openNode(node, serving.lifecycle, logger, startedMs);
@@ -137,7 +135,7 @@ export async function startNode(
   node.tick();
   isServing = true;
   if (waiting === undefined) await readyOrLate(first);
-  serving.broker = node.live?.broker ?? WAITING_BROKER;
+  serving.liveBroker = node.live?.broker;
   const { url, kafka: kafkaUrl } = waiting ?? (await listen(listeners, logger));
   const elapsedMs = Math.round(performance.now() - startedMs);
   logger.info("started", { url, elapsed_ms: elapsedMs });
@@ -160,7 +158,7 @@ export async function startNode(
 
 /** Creates what the listeners share, and tells it who else takes memory. */
 async function openServing(config: Config, node: () => Node, logger: Logger) {
-  const serving = new Serving(config, WAITING_BROKER, queriesOf(config, node, logger), logger);
+  const serving = new Serving(config, queriesOf(config, node, logger), logger);
   serving.queries.promisedBytes = () =>
     serving.admission.copiedBytes + serving.memoryGate.promisedBytes;
   serving.memoryGate.makeRoom = () => serving.queries.giveWay();
@@ -221,7 +219,7 @@ function createHttp(
     ...deps,
     version: BUILD.version,
     async *metricsOf(kind) {
-      if (serving.broker !== WAITING_BROKER) yield* (await metrics())[kind].parts();
+      if (serving.liveBroker !== undefined) yield* (await metrics())[kind].parts();
     },
     findListener: (port) => Listener.find(port),
   });

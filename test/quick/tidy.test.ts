@@ -134,7 +134,8 @@ describe("services", () => {
   });
 
   test("a listener reads a topic's records only through its handle", async () => {
-    const direct = /\bbroker\)?\s*\.(?:read|findTime|partition|isCold|localStart|onRecords)\b/g;
+    const direct =
+      /\bbroker\)?\s*\.(?:findTime|onRecords|records\s*\.(?:read|readSet|range|isCold|localStart))\b/g;
     const found: string[] = [];
     for (const file of await filesOf("{serving,http,kafka}/**/*.ts", "src/server")) {
       if (file === "serving/pinned-topic.ts") continue;
@@ -144,8 +145,8 @@ describe("services", () => {
     // A produce asks in the turn in which it has found its topic, and saves the handle's allocation.
     // So does a fetch, for which the handle would check its topic again with each of thousands of partitions.
     expect([...new Set(found)].sort()).toEqual([
-      "kafka/locate.ts: broker.partition",
-      "kafka/produce.ts: broker.partition",
+      "kafka/locate.ts: broker.records.range",
+      "kafka/produce.ts: broker.records.range",
     ]);
   });
 

@@ -261,7 +261,7 @@ export class Clients {
 
   #delete(node: Node, topic: ShadowTopic): void {
     topic.isBeingDeleted = true;
-    const ask = node.broker.deleteTopic(topic);
+    const ask = node.broker.deletions.deleteTopic(topic);
     this.#ask(node, `delete ${topic.name} ${topic.id}`, ask, (result) => {
       if (!result.ok) return claim(!topic.isAlive, `Deleting ${topic.name}: ${result.error.code}`);
       claim(topic.isAlive, `Topic ${topic.name} was deleted twice`);
@@ -366,7 +366,7 @@ export class Clients {
     const only = this.#prng.chance(0.5) ? partition : undefined;
     const request = { topic, group, partition: only, to, isDryRun };
     const what = `reset ${name}/${only} ${group} ${to}`;
-    this.#ask(node, what, node.broker.resetGroup(request), (result) => {
+    this.#ask(node, what, node.broker.groupChanges.reset(request), (result) => {
       visits.answered += 1;
       if (!result.ok) return claim(NOT_FOUND.includes(result.error.code), `${what} is refused`);
       if (isDryRun || !topic.isAlive || topic.isBeingDeleted) return;
@@ -391,7 +391,7 @@ export class Clients {
     const open = this.#shadow.floorsAskedOf(`${topic.name}/${partition}`).add(asked);
     const what = `delete-before ${topic.name}/${partition} ${beforeOffset}`;
     const request = { topic: topic.name, partition, beforeOffset };
-    this.#ask(node, what, node.broker.deleteBefore(request), (result) => {
+    this.#ask(node, what, node.broker.deletions.deleteBefore(request), (result) => {
       open.delete(asked);
       if (!result.ok) {
         claim(NOT_FOUND.includes(result.error.code), `${what}: ${result.error.code}`);
@@ -421,7 +421,7 @@ export class Clients {
     shadow.mayRetain = true;
     if (this.#prng.chance(0.2)) {
       const limits = { maxAgeMs: this.#pick([0, 500]), maxBytes: this.#pick([0, 2000]) };
-      this.#ask(node, "collect", node.broker.collect(limits), () => undefined);
+      this.#ask(node, "collect", node.broker.deletions.collect(limits), () => undefined);
       return;
     }
     const isAll = this.#prng.chance(0.2);
@@ -444,7 +444,7 @@ export class Clients {
       maxBytes: change.maxBytes,
     };
     const what = `retention ${level} ${JSON.stringify(change)}`;
-    this.#ask(node, what, node.broker.setRetention(request), (result) => {
+    this.#ask(node, what, node.broker.controls.setRetention(request), (result) => {
       shadow.controls.delete(control);
       if (!result.ok) return claim(!topic.isAlive, `${what}: ${result.error.code}`);
       if (topic.isAlive || isAll) shadow.setRule(level, change);
@@ -460,7 +460,7 @@ export class Clients {
 
   /** Draws a read of a partition; undefined if it has no records. */
   #drawRead({ broker }: Node, topic: ShadowTopic, partition: number): Read | undefined {
-    const { startOffset, nextOffset } = broker.partition(topic.id, partition);
+    const { startOffset, nextOffset } = broker.records.range(topic.id, partition);
     if (startOffset >= nextOffset) return undefined;
     const offset = startOffset + this.#prng.below(nextOffset - startOffset);
     return { topic, topicId: topic.id, partition, offset, ...this.#drawLimits() };
@@ -470,7 +470,7 @@ export class Clients {
     const read = this.#drawRead(node, topic, this.#prng.below(topic.partitions.length));
     if (read === undefined) return;
     this.#world.trace.event("ask", nameOf(read));
-    const found = node.broker.read(read);
+    const found = node.broker.records.read(read);
     if (found instanceof Promise) this.#world.later(node, found, (one) => this.#judge(read, one));
     else this.#judge(read, found);
   }
@@ -494,7 +494,7 @@ export class Clients {
         if (batch !== undefined) this.#judge(read, batch);
       }
     };
-    const set = node.broker.readSet(reads, this.#drawLimits());
+    const set = node.broker.records.readSet(reads, this.#drawLimits());
     if (set instanceof Promise) this.#world.later(node, set, judge);
     else judge(set);
   }

@@ -220,7 +220,8 @@ class Usage {
       );
     this.#topicId = this.node.topic("logs", this.#partitions);
     const rule = { topic: "logs", partition: undefined, ttlMs: 500, maxBytes: undefined };
-    if (this.#workloads.includes("records")) this.node.good(this.node.broker.setRetention(rule));
+    if (this.#workloads.includes("records"))
+      this.node.good(this.node.broker.controls.setRetention(rule));
     this.#settle();
   }
 

@@ -242,12 +242,12 @@ export class World {
 
   #settle(node: Node): void {
     settle(node, this.shadow, (topicId, partition, offset) => {
-      const { nextOffset } = node.broker.partition(topicId, partition);
+      const { nextOffset } = node.broker.records.range(topicId, partition);
       const records: ReturnType<typeof recordsOf> = [];
       while (offset + records.length < nextOffset) {
         const from = offset + records.length;
         const request = { topicId, partition, offset: from, maxRecords: 1e9, maxBytes: 1 << 18 };
-        const found = this.#wait(node, node.broker.read(request), (batch) =>
+        const found = this.#wait(node, node.broker.records.read(request), (batch) =>
           recordsOf(batch.slices, from),
         );
         // The decoded records are copies, so the next read can reuse the read buffer.

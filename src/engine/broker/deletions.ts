@@ -21,53 +21,66 @@ interface Dependencies {
   readonly retentionPass: RetentionPass;
 }
 
-/** Deletes a topic of either mode. */
-export function deleteTopic(
-  { replica, controls, rocket }: Dependencies,
-  wanted: Pick<Topic, "id" | "name">,
-): ReturnType<Controls["deleteTopic"]> {
-  const topic = replica.state.byId(wanted.id);
-  if (topic?.mode !== "rocket") return controls.deleteTopic(wanted);
-  // The records of a rocket topic are not in the log, so they are counted first.
-  const deletedRecords = rocket.recordsOf(topic);
-  return controls
-    .deleteTopic(wanted)
-    .then((deleted) => (deleted.ok ? succeed({ deletedRecords }) : deleted));
-}
+/** Deletes records on request, in topics of either mode. */
+export class Deletions {
+  readonly #deps: Dependencies;
 
-/** Deletes the records of a partition below an offset. */
-export function deleteBefore(
-  { replica, controls, rocket }: Dependencies,
-  request: Parameters<Controls["deleteBefore"]>[0],
-): ReturnType<Controls["deleteBefore"]> {
-  const topic = replica.state.byName(request.topic);
-  if (topic?.mode !== "rocket") return controls.deleteBefore(request);
-  const { partition, beforeOffset } = request;
-  const gate = replica.gate.refusal;
-  if (gate !== undefined) return Promise.resolve(fail(gate));
-  if (partition >= topic.partitions)
-    return Promise.resolve(fail(noSuchPartition(topic, partition)));
-  return Promise.resolve(succeed(rocket.deleteBefore(topic, partition, beforeOffset)));
-}
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+  }
 
-/** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. Exempt dead-letter topics stay exempt. */
-export function collect(
-  { replica, retentionPass }: Dependencies,
-  { maxAgeMs: ttlMs, maxBytes }: { readonly maxAgeMs: number; readonly maxBytes: number },
-): Promise<Result<{ readonly sealedBytesAfter: number }, Refusal>> {
-  const gate = replica.gate.refusal;
-  if (gate !== undefined) return Promise.resolve(fail(gate));
-  const letters = new Set(Array.from(replica.state.queues.all(), (one) => one.settings.deadLetter));
-  const limitsOf = ({ name, rule, settings }: Topic): RetentionRule => {
-    if (settings.isKept) return NO_RULE;
-    const unlessSpared = (own: number, limit: number): number =>
-      own === UNLIMITED && letters.has(name) ? 0 : limit;
-    return {
-      ttlMs: unlessSpared(rule.ttlMs, ttlMs),
-      maxBytes: unlessSpared(rule.maxBytes, maxBytes),
+  /** Deletes a topic. */
+  deleteTopic(wanted: Pick<Topic, "id" | "name">): ReturnType<Controls["deleteTopic"]> {
+    const { replica, controls, rocket } = this.#deps;
+    const topic = replica.state.byId(wanted.id);
+    if (topic?.mode !== "rocket") return controls.deleteTopic(wanted);
+    // The records of a rocket topic are not in the log, so they are counted first.
+    const deletedRecords = rocket.recordsOf(topic);
+    return controls
+      .deleteTopic(wanted)
+      .then((deleted) => (deleted.ok ? succeed({ deletedRecords }) : deleted));
+  }
+
+  /** Deletes the records of a partition below an offset. */
+  deleteBefore(
+    request: Parameters<Controls["deleteBefore"]>[0],
+  ): ReturnType<Controls["deleteBefore"]> {
+    const { replica, controls, rocket } = this.#deps;
+    const topic = replica.state.byName(request.topic);
+    if (topic?.mode !== "rocket") return controls.deleteBefore(request);
+    const { partition, beforeOffset } = request;
+    const gate = replica.gate.refusal;
+    if (gate !== undefined) return Promise.resolve(fail(gate));
+    if (partition >= topic.partitions)
+      return Promise.resolve(fail(noSuchPartition(topic, partition)));
+    return Promise.resolve(succeed(rocket.deleteBefore(topic, partition, beforeOffset)));
+  }
+
+  /** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. Exempt dead-letter topics stay exempt. */
+  collect({
+    maxAgeMs: ttlMs,
+    maxBytes,
+  }: {
+    readonly maxAgeMs: number;
+    readonly maxBytes: number;
+  }): Promise<Result<{ readonly sealedBytesAfter: number }, Refusal>> {
+    const { replica, retentionPass } = this.#deps;
+    const gate = replica.gate.refusal;
+    if (gate !== undefined) return Promise.resolve(fail(gate));
+    const letters = new Set(
+      Array.from(replica.state.queues.all(), (one) => one.settings.deadLetter),
+    );
+    const limitsOf = ({ name, rule, settings }: Topic): RetentionRule => {
+      if (settings.isKept) return NO_RULE;
+      const unlessSpared = (own: number, limit: number): number =>
+        own === UNLIMITED && letters.has(name) ? 0 : limit;
+      return {
+        ttlMs: unlessSpared(rule.ttlMs, ttlMs),
+        maxBytes: unlessSpared(rule.maxBytes, maxBytes),
+      };
     };
-  };
-  return retentionPass
-    .run(limitsOf)
-    .then((ran) => (ran.ok ? succeed({ sealedBytesAfter: replica.log.segmentBytes }) : ran));
+    return retentionPass
+      .run(limitsOf)
+      .then((ran) => (ran.ok ? succeed({ sealedBytesAfter: replica.log.segmentBytes }) : ran));
+  }
 }

@@ -50,4 +50,3 @@ export {
 } from "./survey.ts";
 export { onlyOutcome, type SettingsRequest } from "./topic-changes.ts";
 export type { BrokerTuning } from "./tuning.ts";
-export { type BrokerApi, WAITING_BROKER } from "./waiting-broker.ts";

@@ -38,7 +38,7 @@ export class NodeReports {
       quarantinedBytes: peerRepair.shortage.quarantinedBytes,
       damagedFiles: peerRepair.repairs.size,
       missingRecords: peerRepair.gaps.count,
-      hasTooManyKeys: this.#broker.keyBudget.isOver,
+      hasTooManyKeys: this.#broker.keyValues.budget.isOver,
       latencyMs: writes.latencyMs,
     };
   }

@@ -65,7 +65,7 @@ export class NodeProbe {
     const commits = new Map(Array.from(slots, (slot) => [slot.partition, slot.committedOffset]));
     const partitions = Array.from({ length }, (_, partition) => ({
       partition,
-      lag: this.#broker.recordCount(id, partition, (commits.get(partition) ?? -1) + 1),
+      lag: this.#broker.records.count(id, partition, (commits.get(partition) ?? -1) + 1),
     })).filter(({ partition, lag }) => lag > 0 || commits.has(partition));
     const lag = partitions.reduce((sum, one) => sum + one.lag, 0);
     return { topic: name, group, lag, partitions };
@@ -139,7 +139,7 @@ export class NodeProbe {
       tombstones: kv.tombstoneCount,
       namespaces: kv.namespaceCount,
       expired: kv.expiredCount,
-      isOverBudget: this.#broker.keyBudget.isOver,
+      isOverBudget: this.#broker.keyValues.budget.isOver,
     };
   }
 
@@ -216,7 +216,7 @@ export class NodeProbe {
       /** Number of pairs of idempotent producer and partition, and of those that this node has forgotten for lack of room. */
       producers: state.producers.size,
       producerEvictions: this.#broker.sequences.evicted,
-      differingDuplicates: this.#broker.differingDuplicates.records,
+      differingDuplicates: this.#broker.producer.differing.records,
     };
   }
 

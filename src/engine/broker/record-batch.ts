@@ -3,7 +3,7 @@
 import type { DamagedRecords } from "../../base/lib/fatal.ts";
 import type { RecordSlice } from "../../base/model/record.ts";
 
-/** The records that `Broker.read` returns. The bytes are valid only until the caller's next `await`: encode them at once. */
+/** The records that `RecordReads.read` returns. The bytes are valid only until the caller's next `await`: encode them at once. */
 export interface RecordBatch {
   readonly slices: readonly RecordSlice[];
   /** The partition's readable offset range at the time of the read. */

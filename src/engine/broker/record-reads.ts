@@ -2,6 +2,7 @@
 
 import { DamagedRecords, orDamage } from "../../base/lib/fatal.ts";
 import { ColdFailure, coldWait } from "../../base/model/cold-reads.ts";
+import type { DeletionMarks } from "../../base/model/deletion-marks.ts";
 import { type AbortedOffsets, hideAborted, holeSlice } from "../../base/model/holes.ts";
 import { type RecordSlice, SLICE_OFFSETS_MAX } from "../../base/model/record.ts";
 import { type OpeningRead, partitionKey, type ReadLimits, type ReadRange } from "../log/mod.ts";
@@ -89,7 +90,7 @@ export class RecordReads {
     this.#rocket = rocket;
   }
 
-  /** See `Broker.partition`. */
+  /** The readable offset range of a partition, and the stored bytes of its records: keys, values and headers. */
   range(topicId: number, partition: number): ReturnType<RocketTopics["range"]> {
     const topic = this.#replica.state.byId(topicId);
     if (topic?.mode === "rocket") return this.#rocket.range(topic, partition);
@@ -100,12 +101,29 @@ export class RecordReads {
     };
   }
 
-  /** See `Broker.recordCount`. */
-  count(topicId: number, partition: number, from: number, to: number): number {
+  /** The number of readable offsets from `from` up to `to` that are not aborted. Holes of compaction and of packs count. */
+  count(topicId: number, partition: number, from = 0, to = Infinity): number {
     const topic = this.#replica.state.byId(topicId);
     if (topic?.mode === "sealed") return recordCountOf(topic, partition, from, to);
     const { startOffset, nextOffset } = this.range(topicId, partition);
     return Math.max(0, Math.min(to, nextOffset) - Math.max(from, startOffset));
+  }
+
+  /** The offset after a partition's last record, also of an open transaction. Offsets up to it are valid, but not readable yet. */
+  writtenOffset(topicId: number, partition: number): number {
+    const topic = this.#replica.state.byId(topicId);
+    if (topic?.mode === "rocket") return this.#rocket.range(topic, partition).nextOffset;
+    return topic?.writtenOffset[partition] ?? 0;
+  }
+
+  /** What the deletions in a partition mean for a reader below its start offset; undefined if the log does not say. */
+  deletionMarks(topicId: number, partition: number): DeletionMarks | undefined {
+    return this.#replica.state.deletionMarksOf(topicId, partition);
+  }
+
+  /** The average size of a partition's chunks near an offset. */
+  chunkBytes(topicId: number, partition: number, offset: number): number {
+    return this.#replica.log.reader.chunkBytes(topicId, partition, offset);
   }
 
   /** The first offset of a partition that is on the disks. Readable records below it are only in the bucket. */
@@ -120,7 +138,10 @@ export class RecordReads {
     return offset < packedEnd && offset >= this.#startOf(topicId, partition);
   }
 
-  /** See `Broker.read`. */
+  /**
+   * Reads records of a partition. Returns them directly, without a promise, when they are in memory, and a `ColdWait` when they
+   * must come from the bucket. No records means that they were deleted. Rejects with `DamagedRecords`.
+   */
   read(request: RecordRead): RecordBatch | Promise<RecordBatch> {
     const { topicId, partition, offset } = request;
     const settle = (batch: RecordSet["batches"][number]): RecordBatch | Promise<RecordBatch> =>
@@ -142,7 +163,7 @@ export class RecordReads {
     });
   }
 
-  /** See `Broker.readSet`. */
+  /** Reads different partitions in one pass over the log. Each call gets on with one at least, but leaves out those in the bucket. */
   readSet(requests: readonly RecordRead[], limits: ReadLimits): RecordSet | Promise<RecordSet> {
     const batches: RecordSet["batches"][number][] = requests.map(() => undefined);
     const pending: (readonly [number, Pending])[] = [];

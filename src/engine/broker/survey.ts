@@ -102,7 +102,7 @@ export class Survey {
   *findings(known: () => Iterable<number>): Generator<Finding, void> {
     const { replica } = this.broker;
     const { state, time } = replica;
-    this.broker.stalls.mark();
+    this.broker.queues.stalls.mark();
     // Kafka's members read without naming their group.
     for (const { topicId, group: name } of this.broker.groupMembers.groups()) {
       this.broker.newReaders.note(topicId, name);
@@ -155,7 +155,7 @@ export class Survey {
   #recordsOf({ id, partitions }: Topic): number {
     let count = 0;
     for (let partition = 0; partition < partitions; partition++)
-      count += this.broker.recordCount(id, partition);
+      count += this.broker.records.count(id, partition);
     return count;
   }
 
@@ -175,8 +175,8 @@ export class Survey {
       after = first.name.slice();
       let [position, lag, ownLag, hour] = [0, this.#recordsOf(topic), 0, 0];
       for (const slot of state.groups.named(topic.id, after)) {
-        const left = this.broker.recordCount(topic.id, slot.partition, slot.committedOffset + 1);
-        lag -= this.broker.recordCount(topic.id, slot.partition) - left;
+        const left = this.broker.records.count(topic.id, slot.partition, slot.committedOffset + 1);
+        lag -= this.broker.records.count(topic.id, slot.partition) - left;
         ownLag += left;
         position += slot.committedOffset + 1;
         hour = Math.max(hour, slot.hour);
@@ -208,7 +208,7 @@ export class Survey {
     const passed = topic.nextOffset.reduce((sum, _, at) => sum + queue.nextOf(at), 0);
     const position = 2 * passed - queue.tracked.size;
     const status = shown?.ok ? shown.value.status : undefined;
-    const seen = status && this.broker.stalls.check(queue, topic, status, position);
+    const seen = status && this.broker.queues.stalls.check(queue, topic, status, position);
     const unredriven = status?.dead ?? deadCountOf(queue);
     // An open transaction in the dead-letter topic can hide letters.
     const mayHaveLetters =

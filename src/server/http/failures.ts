@@ -73,7 +73,9 @@ export async function confirmedRefusal(
   services: RouteServices,
   refusal: Refusal,
 ): Promise<Refusal> {
+  const gate = services.writeGate();
+  if (gate?.code === "not_ready") return gate;
   const confirmed = await services.broker.readBarrier(services.config.writeTimeoutMs);
   if (!confirmed.ok) return confirmed.error;
-  return services.broker.writeGate() ?? refusal;
+  return services.writeGate() ?? refusal;
 }

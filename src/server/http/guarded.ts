@@ -84,7 +84,7 @@ export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): R
   const isGated = isWrite(doc);
   const writeKind = doc.hasSteps === true ? "steps" : "write";
   const kind = isGated ? writeKind : "read";
-  const gate = isGated ? () => services.broker.writeGate() : noGate;
+  const gate = isGated ? services.writeGate : noGate;
   const confirmed = (outcome: Outcome | Promise<Outcome>): Outcome | Promise<Outcome> => {
     if (outcome instanceof Promise) return outcome.then(confirmed);
     if (outcome.ok || !revealsState(outcome.error)) return outcome;

@@ -61,7 +61,7 @@ function waysToLeader(
   },
 ): Pick<HttpServices, "forwarder" | "rerouter"> {
   const { config, lifecycle } = serving;
-  const shared = { ...deps, broker: () => serving.broker };
+  const shared = { ...deps, writeGate: serving.writeGate, broker: () => serving.liveBroker };
   const forwarder = new Forwarder(config, shared);
   const rerouter = new Rerouter(config, {
     ...shared,
@@ -143,7 +143,10 @@ export class HttpServer implements NodeListener {
       ...serving,
       ...options,
       ...forwarding,
-      // These two are replaced while the node runs.
+      // These are replaced while the node runs.
+      get liveBroker() {
+        return serving.liveBroker;
+      },
       get broker() {
         return serving.broker;
       },

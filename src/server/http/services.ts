@@ -3,7 +3,7 @@
 import type { Result } from "../../base/lib/result.ts";
 import type { Logger } from "../../base/lib/runtime/logger.ts";
 import type { Refusal } from "../../base/model/errors.ts";
-import type { BrokerApi, NodeProbe } from "../../engine/broker/mod.ts";
+import type { Broker, NodeProbe } from "../../engine/broker/mod.ts";
 import type { Monitor } from "../monitor/mod.ts";
 import type { ServingDependencies } from "../serving/mod.ts";
 import type { BodyServices } from "./body/read-body.ts";
@@ -15,8 +15,8 @@ import type { Waiters } from "./waiters.ts";
 
 /** The broker methods for writes of records and keys. An HTTP thread forwards these writes to the main thread. */
 export type WriteBroker = Pick<
-  BrokerApi,
-  "topic" | "produce" | "writeKey" | "writeGate" | "readBarrier" | "createTopic"
+  Broker,
+  "topic" | "produce" | "writeKey" | "readBarrier" | "createTopic"
 >;
 
 /** The dependencies of the routes that write records and keys. */
@@ -37,6 +37,7 @@ export type WriteServices = Pick<
   | "traffic"
   | "waiters"
   | "deadlines"
+  | "writeGate"
 > & { readonly broker: WriteBroker };
 
 /** The dependencies of the checks that all routes share, and of reading a JSON body. */
@@ -44,9 +45,9 @@ export interface RouteServices
   extends BodyServices,
     Pick<
       HttpServices,
-      "config" | "logger" | "authority" | "audit" | "errors" | "rerouter" | "stats"
+      "config" | "logger" | "authority" | "audit" | "errors" | "rerouter" | "stats" | "writeGate"
     > {
-  readonly broker: Pick<BrokerApi, "writeGate"> & {
+  readonly broker: {
     readBarrier(timeoutMs: number): Promise<Result<unknown, Refusal>>;
   };
 }

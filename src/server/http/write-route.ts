@@ -97,7 +97,7 @@ class Writes {
 
   /** @param heldSinceNs Set if the request has waited for this node to lead: when it first came. */
   serve(request: Request, params: Params, heldSinceNs?: number): Response | Promise<Response> {
-    const { admission, authority, broker, waiters } = this.#services;
+    const { admission, authority, waiters, writeGate } = this.#services;
     const { bodyName } = this.#handler;
     const bodyBytesMax = this.#bodyBytesMax(params);
     const startedNs = heldSinceNs ?? this.#stats.begin();
@@ -105,7 +105,7 @@ class Writes {
     const grant = authority.grant(headers.get("authorization"));
     if (grant === undefined) return this.#logIn(request, params, startedNs);
     const refusal =
-      accessRefusal(this.#doc, grant, params, heldSinceNs !== undefined) ?? broker.writeGate();
+      accessRefusal(this.#doc, grant, params, heldSinceNs !== undefined) ?? writeGate();
     if (refusal !== undefined)
       return (
         this.reroute(refusal, { request, params }, startedNs) ??
@@ -270,12 +270,12 @@ class Writes {
     body: Uint8Array,
     isSettled: boolean,
   ): void {
-    const { broker, rerouter, waiters } = this.#services;
+    const { rerouter, waiters, writeGate } = this.#services;
     try {
       // If reading the body took too long, the client has already been answered, and nothing may be stored.
       // Check again whether this node accepts writes: the leader may have changed, and a node that lags does not know all
       // topics.
-      const gate = waiters.isWaiting(slot) ? broker.writeGate() : refuse("timeout");
+      const gate = waiters.isWaiting(slot) ? writeGate() : refuse("timeout");
       const again = (bytes?: number): void => this.#take(slot, request, params, grant, body, bytes);
       const call = { request, params, body, grant, again, route: this };
       if (rerouter !== undefined) waiters.keep(slot, call);

@@ -2,7 +2,7 @@
 
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Need } from "../../base/model/rights.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 import { type Grant, type ServingDependencies, topicRefusal } from "../serving/mod.ts";
 import type { Login } from "./sasl/login.ts";
 import type { SharedRanges } from "./shared-ranges.ts";
@@ -15,7 +15,7 @@ export interface Call {
   readonly version: number;
   readonly serving: ServingDependencies;
   /** The node's broker now. A re-sync replaces it, so do not keep it across an `await`. */
-  readonly broker: BrokerApi;
+  readonly broker: Broker;
   readonly grant: Grant;
   readonly clientId: string;
   /** The client's IP address. */

@@ -2,7 +2,7 @@
 // lacks, so the node needs no history of epochs: each ends at the partition's present end.
 
 import { AT } from "../../base/model/batches/layout.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 import { int32At } from "./wire/reader.ts";
 import { putInt32 } from "./wire/writer.ts";
 
@@ -13,7 +13,7 @@ export const NO_EPOCH = -1;
 const EPOCH_BASE = 1_000_000;
 
 /** The present epoch. A candidate shows none: clients would wait for a leader of its term, which may never have one. */
-export function leaderEpochOf(broker: BrokerApi): number {
+export function leaderEpochOf(broker: Broker): number {
   const { hasLeader, term } = broker.status();
   return hasLeader ? EPOCH_BASE + term : NO_EPOCH;
 }

@@ -1,6 +1,6 @@
 // One request of a connection, from its start until its reply is sent.
 
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 import { type Grant, PUBLIC_GRANT, type ServingDependencies } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
 import type { Decoded, Dialect } from "./protocol.ts";
@@ -72,7 +72,7 @@ export class Exchange implements ConnectionCall {
     return this.#line.shared.serving;
   }
 
-  get broker(): BrokerApi {
+  get broker(): Broker {
     return this.serving.broker;
   }
 

@@ -48,7 +48,7 @@ async function search(
   const { broker, id: topicId } = topic;
   const at = topic.partition(partition);
   // No event time is further ahead of its append time than the lead, so earlier records cannot match.
-  const appendedMs = timeMs - broker.timeLead(topicId, partition);
+  const appendedMs = timeMs - broker.producer.leads.of(topicId, partition);
   let from = at.startOffset;
   if (appendedMs > 0) from = (await topic.offsetsSince([partition], appendedMs))[0] ?? from;
   let found = { offset: -1, timeMs: -1 };
@@ -86,7 +86,7 @@ async function search(
   // The answer is usually among the first records, so the reads start small.
   let reads = 0;
   const bytesWanted = (): number => (isLatest ? Infinity : SEARCH_FIRST_BYTES * 4 ** reads++);
-  const stretches = broker.timeMarks.stretches(topicId, partition, from, endOffset);
+  const stretches = broker.encoded.marks.stretches(topicId, partition, from, endOffset);
   if (isLatest) stretches.sort((left, right) => Math.sign(right.timeMs - left.timeMs) || 0);
   for (const stretch of stretches) {
     if (stretch.timeMs < Math.max(timeMs, found.timeMs)) continue;
@@ -107,7 +107,7 @@ async function search(
     // The last stretch is short and grows: a mark for it would make each search a write.
     if (stretch.timeMs === Infinity && stretch.next < at.nextOffset) learned.push(read);
   }
-  topic.broker.timeMarks.learn(topicId, partition, learned);
+  topic.broker.encoded.marks.learn(topicId, partition, learned);
   return holder === undefined ? found : firstIn(holder, isLatest ? found.timeMs : timeMs);
 }
 

@@ -19,7 +19,13 @@ import {
 } from "../../base/model/cluster.ts";
 import { FEATURE_LEVEL_MIN } from "../../base/model/features.ts";
 import type { RelayedRequest } from "../../base/model/relayed.ts";
-import { Budget, type Grant, type NodeListener, type ServingDependencies } from "../serving/mod.ts";
+import {
+  Budget,
+  type Grant,
+  type NodeListener,
+  Overtaken,
+  type ServingDependencies,
+} from "../serving/mod.ts";
 import { serveRelayed } from "./admin/at-leader.ts";
 import { buffers } from "./buffers.ts";
 import { Connection, type Owner } from "./connection.ts";
@@ -122,12 +128,12 @@ export class KafkaListener implements NodeListener, Owner {
     open: readonly { readonly name: string; readonly address: KafkaAddress }[],
   ): Promise<void> {
     for (const untilMs = performance.now() + LISTED_MS; performance.now() < untilMs; ) {
-      const { broker } = this.serving;
+      const brokers = this.serving.liveBroker?.kafkaBrokers;
       const isListed = open.every(({ name, address: { host, port } }) =>
-        broker.kafkaBrokers(name).brokers.some((one) => one.host === host && one.port === port),
+        brokers?.list(name).brokers.some((one) => one.host === host && one.port === port),
       );
       if (isListed) return;
-      broker.advertise(addresses);
+      brokers?.advertise(addresses);
       await Bun.sleep(1);
     }
   }
@@ -178,11 +184,11 @@ export class KafkaListener implements NodeListener, Owner {
 
   /** Why the node keeps no connection. A client returns to its bootstrap list only when its connections close. */
   #dismissal(): Dismissed | undefined {
-    const { broker } = this.serving;
-    const isReplaying = broker.featureLevel < FEATURE_LEVEL_MIN;
-    const why = isReplaying
-      ? "The log is not open, or is being replayed"
-      : broker.staleGate()?.message;
+    const { liveBroker: broker } = this.serving;
+    const why =
+      broker === undefined || broker.featureLevel < FEATURE_LEVEL_MIN
+        ? "The log is not open, or is being replayed"
+        : broker.staleGate()?.message;
     return why === undefined ? undefined : new Dismissed("not_ready", why);
   }
 
@@ -191,9 +197,10 @@ export class KafkaListener implements NodeListener, Owner {
   }
 
   tick(): void {
-    if (this.#addresses !== undefined) this.serving.broker.advertise(this.#addresses);
-    this.serving.broker.relay.serve(this.#serveRelayed);
-    this.serving.broker.kafkaTransactions.onConnectionsTooOld(this.#reconnectOldClients);
+    const { liveBroker: broker } = this.serving;
+    if (this.#addresses !== undefined) broker?.kafkaBrokers.advertise(this.#addresses);
+    broker?.relay.serve(this.#serveRelayed);
+    broker?.kafkaTransactions.onConnectionsTooOld(this.#reconnectOldClients);
     this.#pumpWaiting();
     this.writes.submitQueue.check();
     const nowMs = performance.now();
@@ -220,7 +227,8 @@ export class KafkaListener implements NodeListener, Owner {
   readonly #serveRelayed = (request: RelayedRequest): Promise<string | undefined> =>
     serveRelayed(this.serving, request).catch((error: unknown) => {
       if (error instanceof InvariantError || error instanceof FatalError) this.#deps.die(error);
-      this.#deps.logger.error("request_failed", { error: (error as Error).stack ?? `${error}` });
+      if (!(error instanceof Overtaken))
+        this.#deps.logger.error("request_failed", { error: (error as Error).stack ?? `${error}` });
       return undefined;
     });
 
@@ -315,12 +323,7 @@ export class KafkaListener implements NodeListener, Owner {
     if (error === undefined) return;
     const { logger, die } = this.#deps;
     if (error instanceof InvariantError || error instanceof FatalError) die(error);
-    const reason =
-      error instanceof Dismissed
-        ? error.reason
-        : error instanceof Malformed
-          ? "malformed"
-          : "failed";
+    const reason = reasonOf(error);
     this.stats.countClosed(reason);
     const nowMs = performance.now();
     if (
@@ -344,3 +347,9 @@ export class KafkaListener implements NodeListener, Owner {
 /** The field of a log line that names a listener. */
 const fieldOf = (listener: string): { readonly listener?: string } =>
   listener === UNNAMED_LISTENER ? {} : { listener };
+
+function reasonOf(error: unknown): CloseReason {
+  if (error instanceof Dismissed) return error.reason;
+  if (error instanceof Overtaken) return "not_ready";
+  return error instanceof Malformed ? "malformed" : "failed";
+}

@@ -56,8 +56,8 @@ export class NamedTopic {
     const error = this.#errorOf(partition, epoch);
     if (error !== CODE.none || topic === undefined) return failed(error);
     // No wait lies between the constructor and here, so the handle need not check its topic for each partition.
-    const { startOffset, nextOffset, bytes } = this.#broker.partition(topic.id, partition);
-    const writtenOffset = this.#broker.writtenOffset(topic.id, partition);
+    const { startOffset, nextOffset, bytes } = this.#broker.records.range(topic.id, partition);
+    const writtenOffset = this.#broker.records.writtenOffset(topic.id, partition);
     return { error: CODE.none, topic, startOffset, nextOffset, writtenOffset, bytes };
   }
 
@@ -66,7 +66,7 @@ export class NamedTopic {
     const topic = this.pinned;
     if (topic === undefined || this.#errorOf(partition, epoch) !== CODE.none) return false;
     const isKnown = epoch <= this.#epoch || this.#epoch === NO_EPOCH;
-    return isKnown && this.#broker.partition(topic.id, partition).nextOffset === offset;
+    return isKnown && this.#broker.records.range(topic.id, partition).nextOffset === offset;
   }
 
   #errorOf(partition: number, epoch: number): number {

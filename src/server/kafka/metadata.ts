@@ -138,7 +138,7 @@ async function createMissing(
 
 /** Clients ask every listed broker for its groups, and wait for one that is down. */
 function liveBrokers({ broker, listener }: ConnectionCall): KafkaBrokers {
-  const { brokers, leaderId } = broker.kafkaBrokers(listener);
+  const { brokers, leaderId } = broker.kafkaBrokers.list(listener);
   return { brokers: brokers.filter(({ state }) => state !== "down"), leaderId };
 }
 
@@ -149,7 +149,7 @@ function describer(
   hasOperations: boolean,
 ): (topic: TopicView) => TopicReply {
   const { broker, grant } = call;
-  const { brokers, leaderId } = broker.kafkaBrokers(call.listener);
+  const { brokers, leaderId } = broker.kafkaBrokers.list(call.listener);
   const error = leaderId < 0 ? CODE.leaderNotAvailable : CODE.none;
   const leaderEpoch = leaderEpochOf(broker);
   // Tools take the first replica for the preferred leader.
@@ -354,7 +354,7 @@ export const DESCRIBE_CLUSTER = api({
   }),
   handle: ({ wantsOperations, wantsFenced }, call: ConnectionCall) => {
     const { brokers: all, leaderId } = wantsFenced
-      ? call.broker.kafkaBrokers(call.listener)
+      ? call.broker.kafkaBrokers.list(call.listener)
       : liveBrokers(call);
     const brokers = all.map((one) => ({ ...one, isFenced: one.state === "down" }));
     const bits = wantsOperations ? onCluster(call) : undefined;

@@ -303,7 +303,7 @@ class Produce {
     part.count = header.count;
     part.isIdempotent = header.producerId !== -1;
     part.valueBytes = check.valueBytes;
-    part.startOffset = broker.partition(topic.id, part.index).startOffset;
+    part.startOffset = broker.records.range(topic.id, part.index).startOffset;
     this.#open += 1;
     const refusal = header.isTransactional
       ? this.#transact(part)

@@ -5,7 +5,7 @@ import { assert } from "../../base/lib/assert.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { type EncodedBatch, isRepeat, SYNCED } from "../../base/model/produce.ts";
 import type { Scope } from "../../base/model/scopes.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 import { Budget, type ServingDependencies, type WriteOwner } from "../serving/mod.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { SubmitQueue } from "./submit-queue.ts";
@@ -49,7 +49,8 @@ export class Writes implements WriteOwner {
 
   /** Whether a scope's producers should wait for the log. A node that does not lead refuses them at once. */
   isBehindFor(scope: Scope): boolean {
-    const { broker } = this.#serving;
+    const { liveBroker: broker } = this.#serving;
+    if (broker === undefined) return false;
     const isFull = !this.#budget.limit.fits(scope) || broker.isBacklogged;
     return isFull && broker.leaderGate() === undefined;
   }
@@ -58,14 +59,14 @@ export class Writes implements WriteOwner {
   submit(
     scope: Scope,
     write: WaitingWrite,
-    broker: BrokerApi,
+    broker: Broker,
     batch: EncodedBatch,
   ): Refusal | undefined {
     const id = this.#free.pop() ?? this.#waiting.length;
     this.#waiting[id] = write;
     this.#scopes[id] = scope;
     this.#budget.add(scope, 1);
-    const refusal = broker.produceEncoded(this.#ownerBits | id, batch);
+    const refusal = broker.encoded.produce(this.#ownerBits | id, batch);
     if (refusal === undefined) return undefined;
     this.#take(id);
     this.#release(id);

@@ -126,7 +126,7 @@ export class Monitor {
       if (survey !== undefined && nowMs - this.#reportedMs >= REPORT_MS_MAX)
         this.#report(survey, wallMs, later);
       later(() => {
-        broker?.noteMembers(this.#view?.members ?? []);
+        if (broker !== undefined) broker.kafkaBrokers.views = this.#view?.members ?? [];
         const step = Math.floor(wallMs / HISTORY_STEP_MS);
         if (step !== this.#step) this.#addPoint(step * HISTORY_STEP_MS);
         this.#step = step;

@@ -204,7 +204,7 @@ export function* problemsOfNode(readings: NodeReadings): Iterable<Problem> {
 
 /** The problem of a node that has dropped a record with a known idempotency key and other content in the last hour. */
 export function* problemsOfDuplicates(node: string, broker: Broker): Iterable<Problem> {
-  const { topic, atMs } = broker.differingDuplicates;
+  const { topic, atMs } = broker.producer.differing;
   if (broker.now() - atMs > DAY_MS / 24) return;
   const message = `A record for ${topic} was not stored: a record with other content had the same idempotency key.`;
   yield problem("duplicates_differ", { node, topic }, message);

@@ -1,8 +1,9 @@
 // The shared parts of a node, as the rules of this module and the listeners see them.
 
 import type { Config } from "../../base/config/mod.ts";
+import type { Refusal } from "../../base/model/errors.ts";
 import type { Shares } from "../../base/model/shares.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 import type { QueryProcesses } from "../../query/runner/mod.ts";
 import type { Admission } from "./admission.ts";
 import type { Alarms } from "./alarms.ts";
@@ -26,7 +27,12 @@ import type { WriteDeadlines } from "./write-deadlines.ts";
 /** What the rules of this module need of a node. */
 export interface ServingDependencies {
   readonly config: Config;
-  readonly broker: BrokerApi;
+  /** Undefined while the node's log is not open: before it has joined its cluster, and during a re-sync. Timers and callbacks use this. */
+  readonly liveBroker: Broker | undefined;
+  /** The broker for a request. Without one it throws `Overtaken`, which each listener answers in one place. */
+  readonly broker: Broker;
+  /** Like `Broker.writeGate`, and it also refuses without a broker. */
+  readonly writeGate: () => Refusal | undefined;
   readonly authority: Authority;
   readonly audit: Audit;
   readonly hooks: Hooks;

@@ -114,9 +114,9 @@ function beginInTurn<T>(services: ServingDependencies, poll: Poll<T>): Answer<T>
   return turn === undefined ? begin(services, poll) : turn.then(() => begin(services, poll));
 }
 
-const classOfPoll = <T>({ broker }: ServingDependencies, { request }: Poll<T>): ReaderClass =>
+const classOfPoll = <T>({ liveBroker }: ServingDependencies, { request }: Poll<T>): ReaderClass =>
   request.joining === undefined
-    ? readerClassFor(broker, request.topic, request.partition)
+    ? readerClassFor(liveBroker, request.topic, request.partition)
     : "member";
 
 /** Starts a consume request. If it has `since`, first converts that time to offsets. */
@@ -140,7 +140,7 @@ function pollTopic<T>(
   poll: Poll<T>,
   known: Known | undefined,
 ): Answer<T> {
-  const { broker, lifecycle } = services;
+  const { lifecycle } = services;
   const { request } = poll;
   // When the node stops during a long poll, the client gets an empty reply and can continue with another node.
   const gate = known !== undefined && lifecycle.isStopping ? undefined : readGate(services);
@@ -153,11 +153,11 @@ function pollTopic<T>(
     const stale = staleRefusal(services, request);
     if (stale !== undefined) return fail(stale);
     const nothing = { topicId: 0, offsets: [] };
-    const wake = (onTopic: () => void) => broker.onTopic(request.topic, onTopic);
+    const wake = (onTopic: () => void) => services.broker.onTopic(request.topic, onTopic);
     return wait(services, poll, nothing, poll.endMs, wake) ?? poll.answer(undefined);
   }
   if ((known ?? request.offset ?? request.offsets) === undefined)
-    broker.newReaders.note(topic.id, request.group);
+    services.broker.newReaders.note(topic.id, request.group);
   if (request.joining !== undefined) return pollAsMember(services, poll, topic, request.joining);
   const offsets = offsetsOf(services, poll, topic, known);
   return pollPartitions(services, poll, topic, partitionsOf(topic, request.partition), offsets);
@@ -232,9 +232,10 @@ function pollPartitions<T>(
 
 /** A stopping node ends its long polls with an empty page. */
 const staleRefusal = (
-  { broker, lifecycle }: ServingDependencies,
+  services: ServingDependencies,
   { acceptsStale }: FetchRequest,
-): Refusal | undefined => (acceptsStale || lifecycle.isStopping ? undefined : broker.staleGate());
+): Refusal | undefined =>
+  acceptsStale || services.lifecycle.isStopping ? undefined : services.broker.staleGate();
 
 function startOf(
   request: FetchRequest,

@@ -21,7 +21,7 @@ import { replyBytesOf } from "../../base/model/header-list.ts";
 import type { LeasedMessage, SettlementOutcome } from "../../base/model/queue.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
-import type { Portion, QueueName, RecordBatch } from "../../engine/broker/mod.ts";
+import type { Broker, Portion, QueueName, RecordBatch } from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import type { ClientSignal } from "./long-polls.ts";
 import type { Claim } from "./permits.ts";
@@ -84,7 +84,7 @@ export async function leaseMessages<T>(
     const settlements = leases.map((lease) => ({ kind: "ack" as const, lease }));
     return deadlines.bound(broker.queues.settle({ topic, group, settlements }));
   });
-  const leasing = leaseOrWait(services, request);
+  const leasing = leaseOrWait(services, broker, request);
   const answer = await leasing.leased.finally(permit?.release);
   // The worker must not be sent to another leader with acknowledgements that are stored.
   const needsAcks = answer.ok || isForLeader(answer.error);
@@ -122,7 +122,7 @@ export async function leaseMessages<T>(
   }
 }
 
-type Leasing = ReturnType<ServingDependencies["broker"]["queues"]["lease"]>;
+type Leasing = ReturnType<Broker["queues"]["lease"]>;
 type NamedPortion = Portion & { readonly queue: QueueName };
 /** The messages of each queue that are left over from the reply. Of a queue that is not listed, none was sent. */
 type Unsent = Map<QueueName, readonly LeasedMessage[]>;
@@ -161,13 +161,14 @@ async function fillReply<T>(
  */
 function leaseOrWait(
   services: ServingDependencies,
+  broker: Broker,
   { queues, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
 ): Leasing & { readonly committed: Leasing["leased"] } {
   const { lifecycle, longPolls, deadlines, config } = services;
   const waitMs = lifecycle.isStopping ? 0 : Math.min(wantedMs, limits.LONG_POLL_MS_MAX);
   const [{ topic, group }, ...later] = queues;
   const ask = (isWaiting: boolean): Leasing =>
-    services.broker.queues.lease({ topic, group, later, limit, leaseMs, isWaiting });
+    broker.queues.lease({ topic, group, later, limit, leaseMs, isWaiting });
   let leasing = ask(false);
   let mayWait = waitMs > 0;
   let isCounted = false;
@@ -190,7 +191,9 @@ function leaseOrWait(
     return leasing.leased.then((waited) => {
       if (waited.ok || !isForLeader(waited.error)) return waited;
       // An empty reply would tell the worker that there is no work, which a node without a majority cannot know.
-      return acks.length > 0 || services.broker.leaderChange.hearsMajority ? ready : fail(CUT_OFF);
+      return acks.length > 0 || services.liveBroker?.leaderChange.hearsMajority
+        ? ready
+        : fail(CUT_OFF);
     });
   });
   const isCold = queues.some((queue) => hasColdRecords(holdTopic(services, queue.topic)));

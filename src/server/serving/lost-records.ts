@@ -2,13 +2,13 @@
 // for the operator. A reader that has stopped with the error asks only once, so one refusal is enough for a problem.
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 
 /** A refusal counts for so long, unless it is of a group's commit: that counts until the group has moved. */
 const REMEMBERED_MS = 3_600_000;
 const READERS_MAX = 1000;
 
-type Partitions = Pick<BrokerApi, "topicById" | "deletionMarks" | "groupOffsets">;
+type Partitions = Pick<Broker, "topicById" | "records" | "groupOffsets">;
 
 /** Where a reader wants to go on. */
 export interface ReadStart {
@@ -21,11 +21,12 @@ export interface ReadStart {
 
 /** Whether retention has deleted a record at or after an offset. */
 export const hasLost = (broker: Partitions, { topicId, partition, offset }: ReadStart): boolean =>
-  offset < (broker.deletionMarks(topicId, partition)?.expiredTo ?? 0);
+  offset < (broker.records.deletionMarks(topicId, partition)?.expiredTo ?? 0);
 
 /** Like `hasLost`, but also if the log does not say why a deleted offset is gone, as in a rocket topic. */
 export const mayHaveLost = (broker: Partitions, start: ReadStart): boolean =>
-  start.offset < (broker.deletionMarks(start.topicId, start.partition)?.knownFrom ?? Infinity) ||
+  start.offset <
+    (broker.records.deletionMarks(start.topicId, start.partition)?.knownFrom ?? Infinity) ||
   hasLost(broker, start);
 
 /** A topic whose readers were refused, with the group if they read from its commit. */
@@ -36,10 +37,10 @@ export interface LostReader extends ReadStart {
 /** The readers that this node has refused because retention has passed them. */
 export class LostReaders {
   readonly #readers = new Map<string, ReadStart & { readonly atMs: number }>();
-  readonly #broker: () => Partitions;
+  readonly #broker: () => Partitions | undefined;
   readonly #now: () => number;
 
-  constructor(broker: () => Partitions, now: () => number = () => performance.now()) {
+  constructor(broker: () => Partitions | undefined, now: () => number = () => performance.now()) {
     this.#broker = broker;
     this.#now = now;
   }
@@ -48,11 +49,11 @@ export class LostReaders {
   refuse(start: ReadStart, startOffset: number): Refusal {
     const broker = this.#broker();
     const { topicId, partition, offset, group } = start;
-    const isLost = hasLost(broker, start);
+    const isLost = broker !== undefined && hasLost(broker, start);
     const key = JSON.stringify([topicId, group]);
     if (isLost && offset > 0 && (this.#readers.size < READERS_MAX || this.#readers.has(key)))
       this.#readers.set(key, { ...start, atMs: this.#now() });
-    const end = isLost ? broker.deletionMarks(topicId, partition)?.expiredTo : undefined;
+    const end = isLost ? broker.records.deletionMarks(topicId, partition)?.expiredTo : undefined;
     const lastOffset = (end ?? startOffset) - 1;
     const range = `the offsets ${offset} to ${lastOffset} of partition ${partition}`;
     const way =
@@ -69,6 +70,7 @@ export class LostReaders {
   /** Forgets the readers that no longer count, and returns the others. */
   review(): readonly LostReader[] {
     const broker = this.#broker();
+    if (broker === undefined) return [];
     const readers: LostReader[] = [];
     for (const [key, reader] of this.#readers) {
       const { topicId, group, atMs } = reader;

@@ -68,6 +68,7 @@ export {
   noTopic,
   partitionsOf,
   readGate,
+  readinessOf,
   recordsGate,
   whyNotCreated,
   writableTopic,

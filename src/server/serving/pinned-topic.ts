@@ -5,7 +5,7 @@ import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type {
-  BrokerApi,
+  Broker,
   ReadLimits,
   RecordBatch,
   RecordRead,
@@ -14,8 +14,8 @@ import type {
 } from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 
-/** What a handle needs of its node. `broker` is the node's broker at each moment. */
-export type Holder = Pick<ServingDependencies, "broker" | "reading">;
+/** What a handle needs of its node. */
+export type Holder = Pick<ServingDependencies, "liveBroker" | "broker" | "reading">;
 
 /** A read of one of the pinned topic's partitions. */
 export type PinnedRead = Omit<RecordRead, "topicId">;
@@ -34,7 +34,7 @@ export const setOf = (first: PinnedSet["batches"][number]): PinnedSet => ({
   passedBytes: 0,
 });
 
-/** Ends a request whose topic or log was replaced while it waited. */
+/** Ends a request whose topic or log was replaced while it waited, or that needs a log which is not open. */
 export class Overtaken extends Error {
   readonly refusal: Refusal;
 
@@ -57,7 +57,7 @@ export class PinnedTopic implements TopicView {
   readonly name: string;
   readonly mode: TopicView["mode"];
   readonly #node: Holder;
-  readonly #broker: BrokerApi;
+  readonly #broker: Broker;
   readonly #topic: TopicView;
   /** Whether this node has the records only as long as it leads. */
   readonly #needsLead: boolean;
@@ -80,7 +80,7 @@ export class PinnedTopic implements TopicView {
   /** Why the topic cannot be read through this handle any more; undefined while it can. */
   get refusal(): Refusal | undefined {
     const broker = this.#broker;
-    if (this.#node.broker !== broker)
+    if (this.#node.liveBroker !== broker)
       return refuse("not_ready", "The node has just been re-synced");
     if (broker.topic(this.name)?.id !== this.id)
       return refuse("topic_not_found", `Topic ${this.name} was deleted`);
@@ -88,26 +88,26 @@ export class PinnedTopic implements TopicView {
   }
 
   /** The broker that has this topic. Throws `Overtaken`, so do not keep the result across a wait. */
-  get broker(): BrokerApi {
+  get broker(): Broker {
     return this.#checked(this.#broker);
   }
 
   /** A partition's readable range and its stored bytes. Throws `Overtaken`. */
-  partition(partition: number): ReturnType<BrokerApi["partition"]> {
-    return this.broker.partition(this.id, partition);
+  partition(partition: number): ReturnType<Broker["records"]["range"]> {
+    return this.broker.records.range(this.id, partition);
   }
 
-  /** See `Broker.recordCount`. Throws `Overtaken`. */
+  /** See `RecordReads.count`. Throws `Overtaken`. */
   recordCount(partition: number, from?: number, to?: number): number {
-    return this.broker.recordCount(this.id, partition, from, to);
+    return this.broker.records.count(this.id, partition, from, to);
   }
 
-  /** See `Broker.writtenOffset`. Throws `Overtaken`. */
+  /** See `RecordReads.writtenOffset`. Throws `Overtaken`. */
   writtenOffset(partition: number): number {
-    return this.broker.writtenOffset(this.id, partition);
+    return this.broker.records.writtenOffset(this.id, partition);
   }
 
-  /** Like `Broker.read`. No records means that retention has deleted them. Rejects with `Overtaken` or `DamagedRecords`. */
+  /** Like `RecordReads.read`. No records means that retention has deleted them. Rejects with `Overtaken` or `DamagedRecords`. */
   read({
     partition,
     offset,
@@ -118,7 +118,7 @@ export class PinnedTopic implements TopicView {
   }: PinnedRead): RecordBatch | Promise<RecordBatch> {
     const { refusal, id: topicId } = this;
     if (refusal !== undefined) return Promise.reject(new Overtaken(refusal));
-    const batch = this.#broker.read({
+    const batch = this.#broker.records.read({
       topicId,
       partition,
       offset,
@@ -131,7 +131,7 @@ export class PinnedTopic implements TopicView {
   }
 
   /**
-   * Like `Broker.readSet`, for at least one partition. If the first is in the bucket, it is read alone, as by `read`. Never
+   * Like `RecordReads.readSet`, for at least one partition. If the first is in the bucket, it is read alone, as by `read`. Never
    * rejects with `Overtaken` or `DamagedRecords`.
    */
   static readSet(reads: readonly SetRead[], limits: ReadLimits): PinnedSet | Promise<PinnedSet> {
@@ -166,7 +166,7 @@ export class PinnedTopic implements TopicView {
         keepsBatch,
       }),
     );
-    const set = (topics[0] as PinnedTopic).#broker.readSet(requests, limits);
+    const set = (topics[0] as PinnedTopic).#broker.records.readSet(requests, limits);
     if (!(set instanceof Promise)) return checked(set);
     return set.then(checked, (error: unknown) => {
       if (!(error instanceof DamagedRecords)) throw error;
@@ -174,9 +174,9 @@ export class PinnedTopic implements TopicView {
     });
   }
 
-  /** See `Broker.chunkBytes`. */
+  /** See `RecordReads.chunkBytes`. */
   chunkBytes(partition: number, offset: number): number {
-    return this.#broker.chunkBytes(this.id, partition, offset);
+    return this.#broker.records.chunkBytes(this.id, partition, offset);
   }
 
   /** The first offset in each partition whose record was appended at or after a time, or else the end offset. Rejects as `read` does. */
@@ -191,12 +191,12 @@ export class PinnedTopic implements TopicView {
 
   /** Whether the record at an offset is only in the bucket. Like `localStart` and `onRecords`, it never throws: the next read does. */
   isCold(partition: number, offset: number): boolean {
-    return this.#broker.isCold(this.id, partition, offset);
+    return this.#broker.records.isCold(this.id, partition, offset);
   }
 
   /** The first offset of a partition that is on the disks. */
   localStart(partition: number): number {
-    return this.#broker.localStart(this.id, partition);
+    return this.#broker.records.localStart(this.id, partition);
   }
 
   /** See `Broker.onRecords`. */

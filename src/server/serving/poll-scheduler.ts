@@ -3,7 +3,7 @@
 // have a few milliseconds. Writes and heartbeats take no turn, so they wait no longer however many readers there are.
 
 import { limits } from "../../base/config/mod.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 
 /**
  * Each class has its own line and its own time, so that no kind of reader holds up another. `member`: the members of HTTP groups,
@@ -26,11 +26,11 @@ export const readerClassOf = (partitions: number): ReaderClass =>
 
 /** The class of a reader of one partition of a topic, or of all. */
 export const readerClassFor = (
-  broker: BrokerApi,
+  broker: Broker | undefined,
   topic: string,
   partition: number | undefined,
 ): ReaderClass =>
-  readerClassOf(partition === undefined ? (broker.topic(topic)?.partitions ?? 1) : 1);
+  readerClassOf(partition === undefined ? (broker?.topic(topic)?.partitions ?? 1) : 1);
 
 interface Line {
   readonly waiting: Set<() => void>;

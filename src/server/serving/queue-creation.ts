@@ -2,7 +2,7 @@
 
 import { fail } from "../../base/lib/result.ts";
 import {
-  type BrokerApi,
+  type Broker,
   lettersTopicOf,
   type QueueRequest,
   safeSettingsOf,
@@ -16,7 +16,7 @@ export async function setQueue(
   services: ServingDependencies,
   grant: Grant,
   asked: QueueRequest,
-): ReturnType<BrokerApi["queues"]["set"]> {
+): ReturnType<Broker["queues"]["set"]> {
   const { broker, deadlines } = services;
   const request: QueueRequest = {
     ...asked,

@@ -3,7 +3,7 @@
 // Any other one is a loss for its sender, however well the other senders of the topic fare.
 
 import type { Logger } from "../../base/lib/runtime/logger.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 import { isName } from "../../engine/topics/mod.ts";
 
 /** A run of refusals ends after so long without one. */
@@ -49,12 +49,12 @@ export class Refusals {
   /** The events that ingest has left out since the node started. */
   skippedEvents = 0;
   readonly #runs = new Map<string, Run>();
-  readonly #broker: () => Pick<BrokerApi, "topic" | "writtenOffset">;
+  readonly #broker: () => Pick<Broker, "topic" | "records"> | undefined;
   readonly #logger: Logger;
   readonly #now: () => number;
 
   constructor(
-    broker: () => Pick<BrokerApi, "topic" | "writtenOffset">,
+    broker: () => Pick<Broker, "topic" | "records"> | undefined,
     logger: Logger,
     now: () => number = () => performance.now(),
   ) {
@@ -105,7 +105,7 @@ export class Refusals {
     const nowMs = this.#now();
     let run = this.#runs.get(key);
     if (run === undefined) {
-      const known = this.#broker().topic(topic);
+      const known = this.#broker()?.topic(topic);
       // The records of a rocket topic show on no follower.
       if (!isName(topic) || (mayPass && known?.mode === "rocket")) return undefined;
       if (this.#runs.size >= (known ? RUNS_MAX : RUNS_OF_NAMES_MAX)) return undefined;
@@ -130,9 +130,9 @@ export class Refusals {
   /** A number that changes with each record of a topic. */
   #endOf(name: string): number {
     const broker = this.#broker();
-    const { id = 0, partitions = 0 } = broker.topic(name) ?? {};
+    const { id = 0, partitions = 0 } = broker?.topic(name) ?? {};
     let end = 0;
-    for (let at = 0; at < partitions; at++) end += broker.writtenOffset(id, at);
+    for (let at = 0; at < partitions; at++) end += broker?.records.writtenOffset(id, at) ?? 0;
     return end;
   }
 }

@@ -2,9 +2,10 @@
 
 import { type Config, type Holder, holdersOf, limits, poolSizeOf } from "../../base/config/mod.ts";
 import type { Logger } from "../../base/lib/runtime/logger.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { MemoryPool } from "../../base/model/memory-pool.ts";
 import { Shares } from "../../base/model/shares.ts";
-import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
 import type { QueryProcesses } from "../../query/runner/mod.ts";
 import { Admission } from "./admission.ts";
 import { Alarms } from "./alarms.ts";
@@ -20,6 +21,7 @@ import { LostReaders } from "./lost-records.ts";
 import { MemoryGate } from "./memory-gate.ts";
 import { OidcIssuer } from "./oidc-issuer.ts";
 import { Permits } from "./permits.ts";
+import { Overtaken } from "./pinned-topic.ts";
 import { PollScheduler } from "./poll-scheduler.ts";
 import { ReadScheduler } from "./read-scheduler.ts";
 import { Refusals } from "./refusals.ts";
@@ -51,18 +53,19 @@ export interface NodeListener {
  */
 const STOP_WRITES_MS = limits.STOP_GRACE_MS / 2;
 
+const NO_LOG = refuse("not_ready", "The node waits for its peers");
+
 /** The tokens, budgets, timers and schedulers of one node. */
 export class Serving implements ServingDependencies {
   readonly config: Config;
-  /** A stand-in that answers "not ready" while the node's log is not open. A re-sync replaces the broker. */
-  broker: BrokerApi;
+  liveBroker: Broker | undefined;
   authority: Authority;
   /** Undefined without OpenID Connect. */
   readonly issuer: OidcIssuer | undefined;
   readonly audit: Audit;
   readonly hooks: Hooks;
   readonly refusals: Refusals;
-  readonly lostReaders = new LostReaders(() => this.broker);
+  readonly lostReaders = new LostReaders(() => this.liveBroker);
   readonly shares: Shares;
   readonly alarms = new Alarms();
   readonly admission: Admission;
@@ -79,9 +82,8 @@ export class Serving implements ServingDependencies {
   readonly queries: QueryProcesses;
   readonly runningQueries: Budget;
 
-  /** The broker and the query processes come from outside, so that HTTP threads can import this module without loading them. */
-  constructor(config: Config, broker: BrokerApi, queries: QueryProcesses, logger: Logger) {
-    this.broker = broker;
+  /** The query processes come from outside, so that HTTP threads can import this module without loading them. */
+  constructor(config: Config, queries: QueryProcesses, logger: Logger) {
     this.queries = queries;
     this.config = config;
     this.shares = new Shares([], new MemoryPool(poolSizeOf(config)));
@@ -94,15 +96,23 @@ export class Serving implements ServingDependencies {
     this.authority = new Authority(holdersOf(config), undefined, [], this.issuer?.tokens);
     this.audit = new Audit(logger, this.alarms);
     this.hooks = new Hooks(config.hooks);
-    this.refusals = new Refusals(() => this.broker, logger.component("access"));
+    this.refusals = new Refusals(() => this.liveBroker, logger.component("access"));
     this.shares.configure(this.authority.sharers);
     this.longPolls = new LongPolls(this, config);
     this.memoryGate = new MemoryGate(config, this.shares);
     this.admission = new Admission(config, this.shares, this.memoryGate);
     this.replyMemory = new ReplyMemory(config.inflightBytesMax, this);
     this.deadlines = new WriteDeadlines(this.alarms, config.writeTimeoutMs);
-    this.traffic.topicIds = () => Array.from(this.broker.topics(), ({ id }) => id);
+    this.traffic.topicIds = () => Array.from(this.liveBroker?.topics() ?? [], ({ id }) => id);
   }
+
+  get broker(): Broker {
+    if (this.liveBroker === undefined) throw new Overtaken(NO_LOG);
+    return this.liveBroker;
+  }
+
+  readonly writeGate = (): Refusal | undefined =>
+    this.liveBroker === undefined ? NO_LOG : this.liveBroker.writeGate();
 
   /** Replaces the tokens and users that the node accepts, and ends the waits that lose their right. */
   useTokens(holders: readonly Holder[]): void {

@@ -41,9 +41,15 @@ export const newTopicDefaults = ({
   mode: config.rocket.defaultMode,
 });
 
+/** Whether the node serves reads, and the reason why `/ready` fails, which is empty if it does not. */
+export const readinessOf = ({
+  liveBroker,
+}: ServingDependencies): { readonly ready: boolean; readonly reason: string } =>
+  liveBroker?.status() ?? { ready: false, reason: "waiting_for_peers" };
+
 /** Returns why this node currently serves no reads of records and topics; undefined when it does. Followers serve reads, too. */
 export function readGate(services: ServingDependencies): Refusal | undefined {
-  const { ready, reason } = services.broker.status();
+  const { ready, reason } = readinessOf(services);
   return ready ? undefined : refuse("not_ready", `Node is not ready: ${reason}`);
 }
 
@@ -55,7 +61,7 @@ export const recordsGate = (
 
 /** A handle of the topic with this name; undefined if there is none. */
 export function holdTopic(node: Holder, name: string): PinnedTopic | undefined {
-  const topic = node.broker.topic(name);
+  const topic = node.liveBroker?.topic(name);
   return topic && new PinnedTopic(node, topic);
 }
 

@@ -2,7 +2,7 @@
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { partsOfName, patternsOf, type Scope, scopeOf } from "../../base/model/scopes.ts";
-import type { BrokerApi, IdUser, TransactionView } from "../../engine/broker/mod.ts";
+import type { Broker, IdUser, TransactionView } from "../../engine/broker/mod.ts";
 import { type Grant, nameRefusal } from "./grant.ts";
 
 /** A client as transactional ids know it, acting with a scope. */
@@ -19,7 +19,7 @@ export const viewerOf = (grant: Grant): IdUser =>
 
 /** A client needs `admin` on the scope that owns a transaction. For a user, that on the topics of its records is enough. */
 export function abortRefusal(
-  { transactionViews }: Pick<BrokerApi, "transactionViews">,
+  { transactionViews }: Pick<Broker, "transactionViews">,
   grant: Grant,
   view: TransactionView,
 ): Refusal | undefined {

@@ -17,7 +17,7 @@ export class Readers {
   /** Call it regularly. A reader that has got records or an error asks again. */
   step() {
     const { cluster, topic } = this.#world;
-    const endAt = ({ broker }) => broker.partition(topic, 0).nextOffset;
+    const endAt = ({ broker }) => broker.records.range(topic, 0).nextOffset;
     const end = Math.max(...cluster.live().map(endAt));
     for (const node of cluster.live()) {
       const reader = this.#waiting.get(node);

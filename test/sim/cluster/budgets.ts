@@ -84,7 +84,7 @@ export class Budgets {
       clients.ask(client, {
         what: `delete ${topic.name}`,
         isRepeatable: true,
-        ask: ({ broker }) => broker?.deleteTopic(topic),
+        ask: ({ broker }) => broker?.deletions.deleteTopic(topic),
       });
       return;
     }
@@ -113,6 +113,6 @@ function usedBy({ state, kv }: Replica, broker: Broker): Record<string, number> 
     "bytes of keys": kv.liveBytes,
     deadlines: kv.deadlineCount,
     namespaces: kv.occupiedCount,
-    "bytes of the budget of keys": Math.max(0, broker.keyBudget.countedBytes),
+    "bytes of the budget of keys": Math.max(0, broker.keyValues.budget.countedBytes),
   };
 }

@@ -433,7 +433,7 @@ export class Clients {
     this.ask(client, {
       what: `delete ${topic.name} ${topic.id}`,
       isRepeatable: false,
-      ask: (node) => node.broker?.deleteTopic(topic),
+      ask: (node) => node.broker?.deletions.deleteTopic(topic),
       judge: () => claim(!topic.isAlive, `Topic ${topic.id} is said to be deleted`),
     });
   }
@@ -498,7 +498,7 @@ export class Clients {
         if (act === "delete") return broker?.deleteGroup(place);
         return act === "commit"
           ? broker && commitOne(broker, { ...place, partition, offset: 0 })
-          : broker?.resetGroup({ topic, group, partition: undefined, to, isDryRun: false });
+          : broker?.groupChanges.reset({ topic, group, partition: undefined, to, isDryRun: false });
       },
     });
   }
@@ -536,7 +536,9 @@ export class Clients {
       what: `delete-before ${topic.id}/${partition} ${beforeOffset}`,
       isRepeatable: true,
       ask: ({ broker }) =>
-        broker?.deleteBefore(request).then((result) => (result.ok ? succeed(floor) : result)),
+        broker?.deletions
+          .deleteBefore(request)
+          .then((result) => (result.ok ? succeed(floor) : result)),
       judge: (floor) =>
         claim(
           known.floor >= floor || !topic.isAlive,
@@ -558,7 +560,7 @@ export class Clients {
     this.ask(client, {
       what: `retention ${request.topic} ${JSON.stringify(limits)}`,
       isRepeatable: true,
-      ask: (node) => node.broker?.setRetention(request),
+      ask: (node) => node.broker?.controls.setRetention(request),
     });
   }
 
@@ -597,7 +599,7 @@ export class Clients {
           return;
         }
         const { calledAt } = call;
-        const { startOffset, nextOffset } = broker.partition(topic.id, partition);
+        const { startOffset, nextOffset } = broker.records.range(topic.id, partition);
         const where = `${topic.id}/${partition} at ${node.id}`;
         claim(
           nextOffset <= stableEndOf(known.records) && (!isLinearizable || nextOffset >= end),
@@ -664,7 +666,7 @@ export class Clients {
             ),
           );
         };
-        const found = broker.read(request);
+        const found = broker.records.read(request);
         if (found instanceof Promise) this.#world.later(node, found, judge);
         else judge(found);
       },

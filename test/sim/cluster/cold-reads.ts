@@ -34,7 +34,7 @@ export async function searchByTime(
   const view = broker?.topic(topic.name);
   if (broker === undefined || view?.id !== topic.id) return false;
   const partitions = Array.from({ length: view.partitions }, (_, partition) => partition);
-  const ends = partitions.map((partition) => broker.partition(topic.id, partition).nextOffset);
+  const ends = partitions.map((partition) => broker.records.range(topic.id, partition).nextOffset);
   const hadRot = node.hasRot;
   const isGone = (): boolean => node.broker !== broker || broker.topic(topic.name)?.id !== topic.id;
   const search = broker.findTime(topic.id, partitions, timeMs);
@@ -46,7 +46,7 @@ export async function searchByTime(
     // Any offset of an aborted range leads to the same record.
     let shown = first;
     while (isAborted(records[shown])) shown += 1;
-    const { startOffset } = broker.partition(topic.id, partition);
+    const { startOffset } = broker.records.range(topic.id, partition);
     // The answer may be too low where the disk is damaged, or where records were deleted during the search.
     const isLowAllowed = hadRot || node.hasRot || found < startOffset;
     claim(

@@ -111,7 +111,7 @@ export class CompactedCalls {
       what: `configure ${COMPACTED} ${[...changes.values()].join(" ")}`,
       isRepeatable: true,
       ask: ({ broker }) =>
-        broker?.configureTopics([{ name: COMPACTED, changesOf: () => succeed(changes) }]),
+        broker?.topicChanges.configure([{ name: COMPACTED, changesOf: () => succeed(changes) }]),
       judge: ([outcome]) => {
         if (outcome?.ok === true) this.policies += 1;
       },
@@ -168,7 +168,7 @@ export class CompactedCalls {
               ? { code: "topic_not_found" }
               : batch === undefined
                 ? node.broker.produce(waiter, request)
-                : node.broker.produceEncoded(waiter, batch),
+                : node.broker.encoded.produce(waiter, batch),
           ({ firstOffset }) => {
             claim(
               batch === undefined
@@ -197,11 +197,11 @@ export class CompactedCalls {
     const wasAsked = members.has(node) && !plan.faults.copy && !plan.faults.members;
     const purgedTo = wasAsked ? compacted.purgeTo(partition) : 0;
     this.hasPurged ||= compacted.purgeTo(partition) > 0;
-    const end = broker.partition(topicId, partition).nextOffset;
+    const end = broker.records.range(topicId, partition).nextOffset;
     const version = node.replica?.log.keys.version;
     const found = new Map<number, KeyedRecord>();
     const cursor = new RecordCursor();
-    let floor = broker.partition(topicId, partition).startOffset;
+    let floor = broker.records.range(topicId, partition).startOffset;
     for (let offset = floor; offset < end; ) {
       const request = {
         topicId,
@@ -212,7 +212,10 @@ export class CompactedCalls {
         ...batches.drawKeeping(),
       };
       const from = offset;
-      const take = ({ slices, startOffset }: Awaited<ReturnType<typeof broker.read>>): void => {
+      const take = ({
+        slices,
+        startOffset,
+      }: Awaited<ReturnType<typeof broker.records.read>>): void => {
         floor = Math.max(floor, startOffset);
         if (offset < floor) {
           offset = floor;
@@ -226,7 +229,7 @@ export class CompactedCalls {
           claim(cursor.offset + 1 === offset, `${where} is broken at ${offset}`);
         }
       };
-      const reading = broker.read(request);
+      const reading = broker.records.read(request);
       if (reading instanceof Promise) await reading.then(take);
       else take(reading);
       if (node.broker !== broker) return undefined;

@@ -62,7 +62,7 @@ export class ConsumerCalls {
         const pages: Page[] = [];
         for (const [i, partition] of share?.partitions.entries() ?? []) {
           const from = (share?.committed[i] ?? -1) + 1;
-          const to = Math.min(from + 2, broker.partition(topic.id, partition).nextOffset - 1);
+          const to = Math.min(from + 2, broker.records.range(topic.id, partition).nextOffset - 1);
           const generation = share?.generation ?? 0;
           if (to >= from) pages.push({ topic, partition, member, generation, from, to });
         }
@@ -83,7 +83,7 @@ export class ConsumerCalls {
     this.#clients.ask(client, {
       what: `commit ${topic.id}/${partition} ${from} to ${to} as ${member}`,
       isRepeatable: true,
-      ask: ({ broker }) => broker?.commit(request),
+      ask: ({ broker }) => broker?.groupChanges.commit(request),
       judge: ([outcome]) => {
         // A commit to a topic that is being deleted succeeds, and commits nothing.
         if (!topic.isAlive || outcome?.committedOffset === undefined) return;

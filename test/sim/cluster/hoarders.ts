@@ -100,7 +100,11 @@ export class Hoarders {
         clients.keys.hand(
           { what, client, call, attempt, node },
           (waiter) => {
-            const refusal = node.broker?.transact(waiter, transaction, () => undefined);
+            const refusal = node.broker?.transactions.transact(
+              waiter,
+              transaction,
+              () => undefined,
+            );
             if (refusal?.code !== "overloaded") return refusal;
             this.refusals += 1;
             return { code: "limit_exceeded" };

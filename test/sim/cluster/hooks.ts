@@ -75,7 +75,9 @@ export class HookCalls {
         what: `${topic ? "delete" : "create"} ${name}`,
         isRepeatable: true,
         ask: ({ broker }) =>
-          topic ? broker?.deleteTopic(topic) : broker?.createTopic({ name, partitions: 2 }),
+          topic
+            ? broker?.deletions.deleteTopic(topic)
+            : broker?.createTopic({ name, partitions: 2 }),
       });
     else
       this.#send(

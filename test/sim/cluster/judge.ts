@@ -110,7 +110,7 @@ function readWhole(
       ...world.batches.drawKeeping(),
     };
     const from = offset;
-    const reading = broker.read(request);
+    const reading = broker.records.read(request);
     const take = (found: Awaited<typeof reading>) => {
       if (world.ledger.lastIndex !== lastIndex) return undefined;
       claim(

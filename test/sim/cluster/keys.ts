@@ -92,11 +92,11 @@ export class KeyCalls {
           const barrier = await broker.readBarrier(plan.timeoutMs);
           if (!barrier.ok) return barrier;
         } else if (!broker.status().ready) return { ok: false, error: { code: "not_ready" } };
-        let found = broker.readKey(namespace, encodeText(key));
+        let found = broker.keyReads.read(namespace, encodeText(key));
         while (found instanceof Promise) {
           const ended = await found;
           if (!ended.ok) return ended;
-          found = broker.readKey(namespace, encodeText(key));
+          found = broker.keyReads.read(namespace, encodeText(key));
         }
         const value = found === undefined ? undefined : decodeText(found.value);
         return { ok: true, value: { cas: found?.cas ?? 0, value } };
@@ -239,7 +239,7 @@ export class KeyCalls {
             const isThere = ledger.byName(topic.name)?.id === topic.id;
             const isSame = node.broker?.topic(topic.name)?.id === topic.id;
             if (!isThere || !isSame) return { code: "topic_not_found" };
-            return node.broker?.transact(waiter, transaction, (outcome) => {
+            return node.broker?.transactions.transact(waiter, transaction, (outcome) => {
               came = outcome;
             });
           },

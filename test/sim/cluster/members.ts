@@ -86,7 +86,7 @@ export class MemberClient {
       if (absent === undefined) return;
       const { id: nodeId, priority } = absent;
       const request = { nodeId, address: `${nodeId}:7000`, httpUrl: urlOf(nodeId), priority };
-      this.#send(leader, `add ${nodeId}`, () => broker.addNode(request));
+      this.#send(leader, `add ${nodeId}`, () => broker.members.add(request));
       return;
     }
     if (draw < 60) {
@@ -100,19 +100,21 @@ export class MemberClient {
         known.filter(({ nodeId, isLearner }) => isLearner && hasCaughtUp(nodeId)),
       );
       if (learner !== undefined)
-        this.#send(leader, `promote ${learner.nodeId}`, () => broker.promoteNode(learner.nodeId));
+        this.#send(leader, `promote ${learner.nodeId}`, () =>
+          broker.members.promote(learner.nodeId),
+        );
       return;
     }
     if (draw < 80) {
       const gone = this.#pick(known);
       const isTooFew = gone?.isVoter === true && voters.length <= plan.votersMin;
       if (gone !== undefined && !isTooFew)
-        this.#send(leader, `remove ${gone.nodeId}`, () => broker.removeNode(gone.nodeId));
+        this.#send(leader, `remove ${gone.nodeId}`, () => broker.members.remove(gone.nodeId));
       return;
     }
     const heir = this.#pick(voters);
     if (heir !== undefined)
-      this.#send(leader, `transfer to ${heir}`, () => broker.transferLeadership(heir));
+      this.#send(leader, `transfer to ${heir}`, () => broker.handOver.request(heir));
   }
 
   #send<T>(leader: ClusterNode, what: string, ask: () => Promise<Result<T, Refusal>>): void {

@@ -165,12 +165,12 @@ export class IdempotentProducers {
       host: name + id,
       port: startNumber,
     }));
-    broker.advertise({
+    broker.kafkaBrokers.advertise({
       ...(own.find(({ name }) => name === UNNAMED_LISTENER) ?? { host: "", port: 0 }),
       listeners: own.filter(({ name }) => name !== UNNAMED_LISTENER),
     });
     for (const name of LISTENERS)
-      for (const { id: number, nodeId, host, port } of broker.kafkaBrokers(name).brokers) {
+      for (const { id: number, nodeId, host, port } of broker.kafkaBrokers.list(name).brokers) {
         const owner = this.#nodeOfNumber.get(number) ?? nodeId;
         claim(
           owner === nodeId && host === name + nodeId,
@@ -227,7 +227,7 @@ export class IdempotentProducers {
         const refusal: Refusal | undefined =
           node.broker === undefined
             ? { code: "not_ready" }
-            : node.broker.produceEncoded(waiter, batch.encoded);
+            : node.broker.encoded.produce(waiter, batch.encoded);
         if (refusal !== undefined) this.refused(waiter, refusal);
       });
     if (node.isPaused) node.deferred.push(hand);

@@ -106,7 +106,7 @@ export class ScheduleCalls {
         isRepeatable: true,
         ask: ({ broker }) =>
           topic
-            ? broker?.deleteTopic(topic)
+            ? broker?.deletions.deleteTopic(topic)
             : broker?.createTopic({ name, partitions: PARTITIONS }),
       });
     else if (draw < 25 && this.#sent.length > 0)
@@ -200,13 +200,17 @@ export class ScheduleCalls {
           { what, client, call, attempt, node },
           (waiter) => {
             const nowMs = node.replica?.writes.entryMs ?? 0;
-            return node.broker?.transact(waiter, transaction, ({ raftIndex, scheduled }) => {
-              // A repeat by idempotency key changes nothing.
-              if (scheduled === undefined) return;
-              accepted = { changes, values, nowMs, isCommitted: false };
-              const entry = `${raftIndex} ${node.replica?.raft.term}`;
-              this.#accepted.set(entry, [...(this.#accepted.get(entry) ?? []), accepted]);
-            });
+            return node.broker?.transactions.transact(
+              waiter,
+              transaction,
+              ({ raftIndex, scheduled }) => {
+                // A repeat by idempotency key changes nothing.
+                if (scheduled === undefined) return;
+                accepted = { changes, values, nowMs, isCommitted: false };
+                const entry = `${raftIndex} ${node.replica?.raft.term}`;
+                this.#accepted.set(entry, [...(this.#accepted.get(entry) ?? []), accepted]);
+              },
+            );
           },
           () =>
             claim(accepted?.isCommitted !== false, `${what} is acknowledged, and not committed`),

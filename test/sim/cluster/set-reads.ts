@@ -36,7 +36,7 @@ export class SetReads {
     const own = { ...drawLimits(), ...world.batches.drawKeeping() };
     const reads = [...world.ledger.topics.values()].flatMap((topic) =>
       topic.partitions.flatMap((known, partition) => {
-        const { startOffset, nextOffset } = broker.partition(topic.id, partition);
+        const { startOffset, nextOffset } = broker.records.range(topic.id, partition);
         if (startOffset >= nextOffset || !prng.chance(share)) return [];
         const offset = startOffset + spread * prng.below(nextOffset - startOffset);
         return { ...own, topicId: topic.id, partition, offset, name: topic.name, known };
@@ -62,7 +62,7 @@ export class SetReads {
       }
       if (served > 1) this.counts.shared += 1;
     };
-    const set = broker.readSet(reads, drawLimits());
+    const set = broker.records.readSet(reads, drawLimits());
     if (set instanceof Promise) world.later(node, set, judge);
     else judge(set);
   }

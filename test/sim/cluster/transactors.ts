@@ -441,7 +441,7 @@ export class Transactors {
       if (decided instanceof Promise) return decided;
       const { promise, resolve } = Promise.withResolvers<Answer>();
       const waiter = TRANSACTION_WAITERS - this.#waiters.push(resolve) + 1;
-      const refusal = decided ?? broker.produceEncoded(waiter, batch);
+      const refusal = decided ?? broker.encoded.produce(waiter, batch);
       const answer = refusal === undefined ? await promise : fail(refusal.code);
       if (answer.ok) stored(answer.value as number);
       return answer;

@@ -66,7 +66,7 @@ export class Watches {
       this.counts.changes += found.length;
       if (from < firstIndex && nextIndex >= firstIndex) this.counts.skips += 1;
     };
-    const page = broker.keyChanges(drawn.namespace, from);
+    const page = broker.keyChanges.read(drawn.namespace, from);
     if (page instanceof Promise) this.#world.later(node, page, judge);
     else judge(page);
   }

@@ -54,7 +54,7 @@ export class Client {
     }
     const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
     if (features.compaction)
-      this.#insist(({ broker }) => broker.configureTopics([{ name: "table", changesOf }]));
+      this.#insist(({ broker }) => broker.topicChanges.configure([{ name: "table", changesOf }]));
     if (features.keys) this.#weights["keys"] = 2;
   }
 
@@ -96,7 +96,7 @@ export class Client {
     const body = storedBatch([{ ...record, timeMs: this.writes }], codec, codec);
     const waiter = this.#cluster.nextWaiter();
     const batch = { ...emptyEncodedBatch(), topicId, partition, ...body };
-    const refused = leader.broker.produceEncoded(waiter, batch);
+    const refused = leader.broker.encoded.produce(waiter, batch);
     return refused === undefined ? this.#outcome(leader, waiter) : undefined;
   }
 
@@ -140,7 +140,9 @@ export class Client {
         const gone = [...values.keys()].slice(0, Math.ceil(share * values.size));
         if (gone.length === 0) continue;
         const beforeOffset = (gone.at(-1) ?? -1) + 1;
-        this.#insist(({ broker }) => broker.deleteBefore({ topic, partition, beforeOffset }));
+        this.#insist(({ broker }) =>
+          broker.deletions.deleteBefore({ topic, partition, beforeOffset }),
+        );
         for (const offset of gone) {
           known.bytes -= values.get(offset)?.length ?? 0;
           values.delete(offset);
@@ -154,7 +156,7 @@ export class Client {
     const leftMax = Math.max(0, this.noiseBytes - bytes);
     for (const topic of this.#topics.values()) {
       if (this.noiseBytes <= leftMax) return;
-      this.#insist(({ broker }) => broker.deleteTopic(topic));
+      this.#insist(({ broker }) => broker.deletions.deleteTopic(topic));
       this.#topics.delete(topic.name);
     }
   }
@@ -175,7 +177,7 @@ export class Client {
         };
         for (const offset of missing.keys()) {
           const request = { topicId, partition, offset, maxRecords: 1000, maxBytes: 1 << 20 };
-          const batch = node.broker.read(request);
+          const batch = node.broker.records.read(request);
           if (batch instanceof Promise) this.#cluster.wait(batch.then(take));
           else take(batch);
           claim(!missing.has(offset), `${node.id} has lost ${name}/${partition} at ${offset}`);

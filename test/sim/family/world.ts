@@ -252,10 +252,10 @@ class Family implements Home {
     const topic = broker.topic("t");
     if (topic === undefined) return;
     this.trace.event("remove", one.name);
-    if (this.prng.chance(0.5)) waitFor(this, broker.deleteTopic(topic));
+    if (this.prng.chance(0.5)) waitFor(this, broker.deletions.deleteTopic(topic));
     else
       for (const partition of [0, 1])
-        waitFor(this, broker.deleteBefore({ topic: "t", partition, beforeOffset: 1e9 }));
+        waitFor(this, broker.deletions.deleteBefore({ topic: "t", partition, beforeOffset: 1e9 }));
   }
 
   #restart(one: Relative): void {

@@ -179,7 +179,7 @@ export class Clients {
     const lines = [...this.#lines].filter((line) => line.node === node);
     const isNew = lines.length === 0 || this.#values.prng.chance(0.5);
     // The listener accepts no connection then.
-    if (isNew && node.serving.broker.featureLevel < FEATURE_LEVEL_MIN) return;
+    if (isNew && (node.serving.liveBroker?.featureLevel ?? 0) < FEATURE_LEVEL_MIN) return;
     const line = isNew ? this.#connect(node) : this.#values.pick(lines);
     const open = this.#begin(node, `${dialect.api.name} v${dialect.version}`, body);
     if ((body as { acks?: number }).acks === 0) this.#end(open, "expects none");

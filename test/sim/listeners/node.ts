@@ -6,7 +6,7 @@ import { fail } from "../../../src/base/lib/result.ts";
 import { type Logger, silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { LoopTrace } from "../../../src/base/lib/runtime/loop-trace.ts";
 import { refuse } from "../../../src/base/model/errors.ts";
-import { type Broker, WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
 import type { QueryProcesses } from "../../../src/query/runner/mod.ts";
 import { Arrivals } from "../../../src/server/http/body/arrivals.ts";
 import { ErrorReplies } from "../../../src/server/http/errors.ts";
@@ -70,7 +70,7 @@ export class Listeners {
       error: (event, fields) => die(new Error(`${id} logs ${event}: ${fields?.["error"]}`)),
       component: () => logger,
     };
-    const serving = new Serving(config, WAITING_BROKER, NO_PROCESSES as QueryProcesses, logger);
+    const serving = new Serving(config, NO_PROCESSES as QueryProcesses, logger);
     const errors = new ErrorReplies(config.docsUrl, config.cluster?.redirectStatus);
     this.serving = serving;
     this.#monitor = new Monitor({
@@ -80,6 +80,9 @@ export class Listeners {
     });
     this.routes = allRoutes({
       ...serving,
+      get liveBroker() {
+        return serving.liveBroker;
+      },
       get broker() {
         return serving.broker;
       },
@@ -109,13 +112,13 @@ export class Listeners {
 
   use(broker: Broker | undefined): void {
     this.#broker = broker;
-    this.serving.broker = broker ?? WAITING_BROKER;
+    this.serving.liveBroker = broker;
   }
 
   /** Does what the program does at each tick, besides the node's own work. */
   tick(): void {
     const nowMs = performance.now();
-    this.serving.broker.advertise({ host: this.id, port: 9092 });
+    this.#broker?.kafkaBrokers.advertise({ host: this.id, port: 9092 });
     this.#kafka.tick();
     for (const connection of this.#connections) connection.check(nowMs);
     this.#monitor.tick(nowMs, Date.now());

@@ -190,7 +190,7 @@ class World {
     const waiter = (1 << 20) + ++this.#serial;
     const error =
       decided === undefined
-        ? (broker.produceEncoded(waiter, batch) ?? this.#node.outcome(waiter).refused)?.code
+        ? (broker.encoded.produce(waiter, batch) ?? this.#node.outcome(waiter).refused)?.code
         : this.#node.wait(decided).error;
     this.lines.push(`run ${this.#runs.indexOf(run)} writes ${topic}: ${error ?? "ok"}`);
     if (error === undefined) {

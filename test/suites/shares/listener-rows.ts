@@ -231,9 +231,9 @@ export const LISTENER_ROWS: readonly Row[] = [
       async kafka(scene) {
         const limit = lowered(scene, "kafka_waiting_writes", 20);
         const { broker } = scene.node.serving;
-        const produce = broker.produceEncoded.bind(broker);
+        const produce = broker.encoded.produce.bind(broker.encoded);
         // The log never reports on B's batches.
-        broker.produceEncoded = (id, batch) =>
+        broker.encoded.produce = (id, batch) =>
           batch.topicId === broker.topic("b.t")?.id ? undefined : produce(id, batch);
         const client = await scene.kafka("b");
         for (let i = 0; i < 30; i++) client.produce("b.t", 0, [{}]).catch(() => undefined);

@@ -49,9 +49,9 @@ function made(): { readonly files: ByteFiles; readonly backup: Uint8Array } {
     node.produce(topic, `${i}`.padEnd(6000, "x"), { partition: i % 2, idempotencyKey: `k${i}` });
     node.good(commitOne(node.broker, { topic: "t", group: `g${i % 3}`, partition: 0, offset: 0 }));
   }
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 12 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 12 }));
   node.rest();
-  const stream = node.broker.backup({ skipsDamage: true });
+  const stream = node.broker.backups.open({ skipsDamage: true });
   if (!stream.ok) throw new Error(stream.error.code);
   const pieces: Uint8Array[] = [];
   for (;;) {

@@ -111,7 +111,7 @@ export class BucketCluster {
     const { cluster } = this;
     const id = cluster.topic(name);
     const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-    cluster.good(cluster.leader().broker.configureTopics([{ name, changesOf }]));
+    cluster.good(cluster.leader().broker.topicChanges.configure([{ name, changesOf }]));
     return id;
   }
 

@@ -5,7 +5,6 @@ import { limits, loadConfig, memoryPlanOf } from "../../../src/base/config/mod.t
 import { type Logger, silentLogger } from "../../../src/base/lib/runtime/logger.ts";
 import { type Refusal, refuse } from "../../../src/base/model/errors.ts";
 import { NodeProbe } from "../../../src/engine/broker/mod.ts";
-import { WAITING_BROKER } from "../../../src/engine/broker/waiting-broker.ts";
 import { ALONE } from "../../../src/engine/replica/mod.ts";
 import { QueryProcesses } from "../../../src/query/runner/query-processes.ts";
 import { HttpServer } from "../../../src/server/http/mod.ts";
@@ -70,7 +69,7 @@ export async function startHttpNode(
     limitBytes: config.memoryBytes,
     sqlSite: temporarySqlSite(),
   });
-  const serving = new Serving(config, WAITING_BROKER, queries, logger);
+  const serving = new Serving(config, queries, logger);
   const monitor: Monitor = new Monitor({
     broker: () => node.broker,
     traffic: serving.traffic,
@@ -131,7 +130,7 @@ export async function startHttpNode(
   });
   const haMetrics = createHaMetrics(() => probe);
   const { broker } = node;
-  serving.broker = broker;
+  serving.liveBroker = broker;
   const { url } = await http.start();
   const stop = async (): Promise<void> => {
     await serving.stop([http]);

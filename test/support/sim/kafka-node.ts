@@ -45,7 +45,7 @@ export class KafkaNode {
   set(name: string, value: string): void {
     const changesOf = () => succeed(new Map([[name, value]]));
     const outcome = only(
-      this.node.good(this.node.broker.configureTopics([{ name: "t", changesOf }])),
+      this.node.good(this.node.broker.topicChanges.configure([{ name: "t", changesOf }])),
     );
     if (!outcome.ok) throw new Error(`Refused: ${outcome.error.message}`);
   }
@@ -55,7 +55,7 @@ export class KafkaNode {
     const submitted = Promise.withResolvers<void>();
     const submit = (_: string, write: WaitingWrite, __: unknown, encoded: EncodedBatch) => {
       this.#writes.set(++this.#waiter, write);
-      return this.node.broker.produceEncoded(this.#waiter, encoded);
+      return this.node.broker.encoded.produce(this.#waiter, encoded);
     };
     const { size } = this.#writes;
     let reply: unknown;
@@ -97,7 +97,7 @@ export class KafkaNode {
 
   /** Lets this node answer the requests that `ask` sends to the HTTP server of its `serving`. */
   serve<T>(ask: () => Promise<T>): Promise<T> {
-    this.#serving.broker = this.node.broker;
+    this.#serving.liveBroker = this.node.broker;
     return this.#run(ask()) as Promise<T>;
   }
 
@@ -109,7 +109,7 @@ export class KafkaNode {
 
   #call(version: number, more: object = {}): ConnectionCall {
     const { broker } = this.node;
-    this.#serving.broker = broker;
+    this.#serving.liveBroker = broker;
     const { signal } = new AbortController();
     const afterReply = (): void => undefined;
     const parts = { serving: this.#serving, stats: this.stats, ranges: new SharedRanges() };

@@ -364,12 +364,12 @@ export class SimMember {
 
   /** The record values of a partition as text, as far as this node has applied them. */
   texts(topicId: number, partition = 0): string[] {
-    const { startOffset, nextOffset } = this.broker.partition(topicId, partition);
+    const { startOffset, nextOffset } = this.broker.records.range(topicId, partition);
     const texts: string[] = [];
     const cursor = new RecordCursor();
     for (let at = startOffset; at < nextOffset; ) {
       const request = { topicId, partition, offset: at, maxRecords: 1000, maxBytes: 1 << 20 };
-      const batch = this.broker.read(request);
+      const batch = this.broker.records.read(request);
       const take = (found: Awaited<typeof batch>): void => {
         for (const slice of found.slices) {
           cursor.reset(slice.bytes, slice.start, slice.end);

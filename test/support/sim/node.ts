@@ -253,20 +253,20 @@ export class SimNode {
       kv,
     };
     const transaction = { ...parts, ack: "configured" } as const;
-    const refused = this.broker.transact(waiter, transaction, () => undefined);
+    const refused = this.broker.transactions.transact(waiter, transaction, () => undefined);
     if (refused !== undefined) this.outcomes.set(waiter, { refused });
     return waiter;
   }
 
   /** Reads the values of a partition's records in a range of offsets, page by page. */
   values(topicId: number, partition = 0, from = 0, to = Number.POSITIVE_INFINITY): Uint8Array[] {
-    const { startOffset, nextOffset } = this.broker.partition(topicId, partition);
+    const { startOffset, nextOffset } = this.broker.records.range(topicId, partition);
     const values: Uint8Array[] = [];
     const cursor = new RecordCursor();
     const end = Math.min(nextOffset, to);
     for (let at = Math.max(from, startOffset); at < end; ) {
       const request = { topicId, partition, offset: at, maxRecords: end - at, maxBytes: 1 << 20 };
-      const batch = this.broker.read(request);
+      const batch = this.broker.records.read(request);
       const take = (found: Awaited<typeof batch>): number => {
         for (const slice of found.slices) {
           if (slice.baseOffset > at) break;

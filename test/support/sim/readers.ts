@@ -51,7 +51,7 @@ export class Readers {
   ranges(): { readonly startOffset: number; readonly nextOffset: number }[] {
     const { node, topicId } = this.#side;
     return Array.from({ length: node.broker.topic("t")?.partitions ?? 0 }, (_, partition) => {
-      const { startOffset, nextOffset } = node.broker.partition(topicId, partition);
+      const { startOffset, nextOffset } = node.broker.records.range(topicId, partition);
       return { startOffset, nextOffset };
     });
   }

@@ -65,7 +65,7 @@ export class SimTransactor {
     const waiter = ++lastWaiter;
     const refusal =
       node.broker.kafkaTransactions.admit(this.#sender, batch, 0) ??
-      node.broker.produceEncoded(waiter, batch);
+      node.broker.encoded.produce(waiter, batch);
     if (refusal !== undefined) throw new Error(`Refused: ${JSON.stringify(node.wait(refusal))}`);
     const outcome = node.outcome(waiter);
     if ("refused" in outcome) throw new Error(`Refused: ${outcome.refused.code}`);

@@ -57,22 +57,6 @@ interface ListedMember extends MemberAssignment {
   };
 }
 
-/** The members of consumer groups, as listeners use them. */
-export type MemberApi = Pick<
-  GroupMembers,
-  | "join"
-  | "assignment"
-  | "confirm"
-  | "answered"
-  | "onChange"
-  | "keep"
-  | "leave"
-  | "count"
-  | "list"
-  | "groups"
-  | "size"
->;
-
 interface Dependencies {
   readonly replica: Replica;
   readonly commits: GroupCommits;

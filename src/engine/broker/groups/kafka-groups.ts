@@ -90,26 +90,6 @@ interface PositionPlan {
 /** Like a plan, but `submit` finds the space itself, and may go on in further entries. */
 type Change = Omit<PositionPlan, "write" | "positions"> & { submit(): void };
 
-/** Kafka's groups, as the listener uses them. */
-export type KafkaGroupApi = Pick<
-  KafkaGroups,
-  | "find"
-  | "join"
-  | "beat"
-  | "readError"
-  | "sync"
-  | "heartbeat"
-  | "leave"
-  | "stored"
-  | "group"
-  | "names"
-  | "commit"
-  | "positions"
-  | "delete"
-  | "deletePositions"
-  | "counts"
->;
-
 /** A group as listings see it. Do not keep it across an `await`. */
 export type GroupView = Pick<ClassicGroup, Shown> | Pick<ConsumerGroup, Shown | "details">;
 type Shown = "type" | "state" | "generation" | "protocolType" | "protocol" | "topics" | "members";

@@ -106,7 +106,7 @@ export class BrokerNumbers {
   }
 
   /** The listeners that other members have, and this node lacks. */
-  missing(): readonly string[] {
+  missingListeners(): readonly string[] {
     const own = this.#ownOrNone();
     if (own === undefined || !this.#replica.isReady) return [];
     const names = namesOf(own);

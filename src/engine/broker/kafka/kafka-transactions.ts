@@ -47,23 +47,6 @@ import type { Sequences } from "./sequences.ts";
 import type { Decision, Endings, Transactor } from "./transaction-protocol.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
-/** Kafka's transactions, as the listeners use them. */
-export type KafkaTransactionApi = Pick<
-  KafkaTransactions,
-  | "keyOf"
-  | "onConnectionsTooOld"
-  | "init"
-  | "open"
-  | "inheritedBy"
-  | "admit"
-  | "noteRefused"
-  | "addPositions"
-  | "end"
-  | "abort"
-  | "retire"
-  | "unstable"
->;
-
 type Outcome<T = undefined> = Promise<Decision<T>>;
 
 type TooOldListener = (isConcerned: (user: IdUser) => boolean) => void;

@@ -33,12 +33,6 @@ export interface ProducerView {
   readonly openOffset: number;
 }
 
-/** The views, as the listeners use them. */
-export type TransactionViewApi = Pick<
-  TransactionViews,
-  "get" | "maySee" | "open" | "recent" | "producers" | "holding"
->;
-
 /** Describes transactions and producers. */
 export class TransactionViews {
   readonly #state: TopicsState;

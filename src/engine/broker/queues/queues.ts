@@ -89,32 +89,6 @@ export interface JobInQueue {
   readonly job: TrackedJob;
 }
 
-/** The work queue methods that the HTTP API calls. */
-export type QueueApi = Pick<
-  Queues,
-  | "set"
-  | "plan"
-  | "delete"
-  | "has"
-  | "show"
-  | "count"
-  | "backlogs"
-  | "statuses"
-  | "names"
-  | "unsettled"
-  | "jobs"
-  | "job"
-  | "keptJobs"
-  | "deadLimitNear"
-  | "letters"
-  | "lens"
-  | "totals"
-  | "lease"
-  | "settle"
-  | "resend"
-  | "memoryBytes"
-> & { readonly admin: Pick<QueueAdmin, "pause" | "discard" | "revive"> };
-
 /** The broker components that the work queues depend on. */
 interface QueueDependencies {
   readonly replica: Replica;

@@ -6,7 +6,7 @@ import { RecordCursor } from "../../../base/model/record.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { RecordRead } from "../record-reads.ts";
 
-/** Reads records of a partition. See `Broker.read`. */
+/** Reads records of a partition. See `RecordReads.read`. */
 export type ReadRecords = (request: RecordRead) => RecordBatch | Promise<RecordBatch>;
 
 /** What was taken of the records at the offsets `[from, to)`. The offsets that are not listed are holes. */

@@ -66,9 +66,6 @@ export interface Decided {
   readonly record?: TransactionRecord;
 }
 
-/** What the HTTP API may ask. */
-export type ScheduleApi = Pick<Schedules, "get" | "list" | "count" | "view">;
-
 /** The headers of a schedule's record. */
 export const headersOf = ({ headers = NO_HEADERS, traits }: PlainRecord): PackedHeaders => ({
   bytes: headers,

@@ -108,7 +108,7 @@ export class Checkpoints {
     if (!this.#isUrgent() && replica.appliedIndex === this.#newest?.applied.index)
       await erasure.passIndex();
     lead.check();
-    const opened = broker.backup();
+    const opened = broker.backups.open();
     if (!opened.ok) throw new NotNow(opened.error.message);
     const stream = opened.value;
     lead.onEnd = stream.close;

@@ -13,7 +13,7 @@ import { Complaints } from "../../../base/lib/runtime/complaints.ts";
 import type { Logger } from "../../../base/lib/runtime/logger.ts";
 import type { HttpWay } from "../../../base/model/cluster.ts";
 import { type ErrorCode, type Refusal, refuse } from "../../../base/model/errors.ts";
-import type { BrokerApi } from "../../../engine/broker/mod.ts";
+import type { Broker } from "../../../engine/broker/mod.ts";
 import { type Alarms, notConfirmed } from "../../serving/mod.ts";
 import { type ErrorReplies, LEADER_CHANGED } from "../errors.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
@@ -45,8 +45,9 @@ interface ForwardServices {
   readonly errors: ErrorReplies;
   readonly logger: Logger;
   readonly wayTo: ((httpUrl: string) => HttpWay) | undefined;
+  readonly writeGate: () => Refusal | undefined;
   /** Returns the current broker: a re-sync replaces it. */
-  readonly broker: () => Pick<BrokerApi, "writeGate" | "readBarrier" | "status" | "leaderChange">;
+  readonly broker: () => Pick<Broker, "readBarrier" | "status" | "leaderChange"> | undefined;
 }
 
 /** A forwarded request whose reply has not ended. */
@@ -153,15 +154,13 @@ export class Forwarder {
 
   /** Ends late requests, and those of a former leader: if it is frozen or cut off, its connections stay open and silent. */
   readonly #watch = (): boolean => {
-    const broker = this.#services.broker();
-    const leaderUrl = leaderUrlOf(broker.writeGate());
-    // A former leader holds a write until it knows its outcome, or the next leader.
-    const { isUnderWay } = broker.leaderChange;
-    const hears = (url: string): boolean => broker.leaderChange.hears(url);
+    const leaderUrl = leaderUrlOf(this.#services.writeGate());
+    const change = this.#services.broker()?.leaderChange;
     const nowMs = performance.now();
     for (const flight of this.#flights) {
-      const isAwaited =
-        flight.leaderUrl === leaderUrl || isUnderWay || (flight.isWrite && hears(flight.leaderUrl));
+      // A former leader holds a write until it knows its outcome, or the next leader.
+      const isHeld = change?.isUnderWay || (flight.isWrite && change?.hears(flight.leaderUrl));
+      const isAwaited = flight.leaderUrl === leaderUrl || isHeld;
       if (isAwaited) flight.ledAtMs = nowMs;
       if (nowMs - flight.ledAtMs > FORMER_LEADER_MS)
         flight.exchange.abort(new Error("The leader has changed"));
@@ -184,7 +183,7 @@ export class Forwarder {
       this.#barriers.delete(index);
       const broker = this.#services.broker();
       // A node that is not ready should get no reads.
-      return broker.status().reason === "" ? broker.readBarrier(APPLY_MS_MAX, index) : undefined;
+      return broker?.status().reason === "" ? broker.readBarrier(APPLY_MS_MAX, index) : undefined;
     });
     this.#barriers.set(index, barrier);
     return barrier;

@@ -1,6 +1,6 @@
 // The line of writes that wait for the next leader.
 
-import type { BrokerApi } from "../../../engine/broker/mod.ts";
+import type { Broker } from "../../../engine/broker/mod.ts";
 import type { Alarms } from "../../serving/mod.ts";
 
 interface PausedWrite {
@@ -11,10 +11,10 @@ interface PausedWrite {
 /** The held writes of one node. */
 export class PausedWrites {
   readonly #alarms: Alarms;
-  readonly #broker: () => Pick<BrokerApi, "leaderChange">;
+  readonly #broker: () => Pick<Broker, "leaderChange"> | undefined;
   readonly #line = new Set<PausedWrite>();
 
-  constructor(alarms: Alarms, broker: () => Pick<BrokerApi, "leaderChange">) {
+  constructor(alarms: Alarms, broker: () => Pick<Broker, "leaderChange"> | undefined) {
     this.#alarms = alarms;
     this.#broker = broker;
   }
@@ -30,8 +30,8 @@ export class PausedWrites {
 
   /** The line moves in the very turn that ends a change, so that held writes lose no time. */
   #listen(): void {
-    const { leaderChange } = this.#broker();
-    if (leaderChange.isUnderWay) leaderChange.onEnd(this.#check);
+    const change = this.#broker()?.leaderChange;
+    if (change?.isUnderWay) change.onEnd(this.#check);
   }
 
   /** Returns whether writes still wait. */

@@ -16,7 +16,7 @@
 import type { Config } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
-import type { BrokerApi } from "../../../engine/broker/mod.ts";
+import type { Broker } from "../../../engine/broker/mod.ts";
 import type { Account, ServingDependencies } from "../../serving/mod.ts";
 import { plainHeaders } from "../body/packed-body.ts";
 import { type BodyServices, type BufferedBody, readBody } from "../body/read-body.ts";
@@ -39,12 +39,14 @@ export type RequestKind = "read" | "write" | "steps";
 /** The reply; or, if this node leads now, an equal request with an unread body, for the caller to serve. */
 export type Rerouted = Response | Request;
 
-interface RerouteServices extends BodyServices, Pick<ServingDependencies, "lifecycle"> {
+interface RerouteServices
+  extends BodyServices,
+    Pick<ServingDependencies, "lifecycle" | "writeGate"> {
   readonly errors: ErrorReplies;
   readonly forwarder: Forwarder;
   readonly accountOf: (request: Request) => Account;
   /** Returns the current broker: a re-sync replaces it. */
-  readonly broker: () => Pick<BrokerApi, "writeGate" | "leaderChange">;
+  readonly broker: () => Pick<Broker, "leaderChange"> | undefined;
 }
 
 /** Brings the refused requests of a cluster member to the leader. */
@@ -75,13 +77,18 @@ export class Rerouter {
     leftMs?: number,
   ): Promise<Rerouted> | undefined {
     if (!isForLeader(refusal) || (request.bodyUsed && !this.#bodies.has(request))) return undefined;
-    const { broker, forwarder } = this.#services;
+    const { forwarder, writeGate } = this.#services;
     const isRedirect = leaderUrlOf(refusal) !== undefined;
     // A refusal that has crossed threads may be older than the new leader.
-    const isStale = !isRedirect && leaderUrlOf(broker().writeGate()) !== undefined;
-    const isPaused = kind === "write" && (isStale || broker().leaderChange.isUnderWay);
+    const isStale = !isRedirect && leaderUrlOf(writeGate()) !== undefined;
+    const isPaused = kind === "write" && (isStale || this.#isChanging);
     if (!isPaused && !(isRedirect && forwarder.takes(request))) return undefined;
     return this.#send(refusal, request, kind, leftMs);
+  }
+
+  /** Whether a refused write should wait for the next leader. */
+  get #isChanging(): boolean {
+    return this.#services.broker()?.leaderChange.isUnderWay === true;
   }
 
   async #send(
@@ -90,7 +97,7 @@ export class Rerouter {
     kind: RequestKind,
     leftMs: number | undefined,
   ): Promise<Rerouted> {
-    const { accountOf, alarms, broker, errors, forwarder } = this.#services;
+    const { accountOf, alarms, errors, forwarder, writeGate } = this.#services;
     const account = accountOf(request);
     const body = await this.#bodyOf(request, account);
     if (!body.ok) return afterBody(alarms, request, errors.reply(body.error, request));
@@ -98,7 +105,7 @@ export class Rerouter {
     try {
       if (kind === "write") return await this.#write(request, bytes, account, leftMs);
       // The leader may have changed while the body arrived.
-      const leaderUrl = leaderUrlOf(broker().writeGate()) ?? leaderUrlOf(refusal) ?? "";
+      const leaderUrl = leaderUrlOf(writeGate()) ?? leaderUrlOf(refusal) ?? "";
       const sent = await forwarder.forward(leaderUrl, request, bytes, kind === "steps");
       return sent.ok ? sent.value : errors.reply(sent.error);
     } finally {
@@ -112,7 +119,7 @@ export class Rerouter {
     account: Account,
     leftMs: number | undefined,
   ): Promise<Rerouted> {
-    const { broker, errors, forwarder, lifecycle } = this.#services;
+    const { errors, forwarder, lifecycle, writeGate } = this.#services;
     const timeoutMs = askedMs(request.url, "timeout_ms") || this.#config.writeTimeoutMs;
     const deadlineMs = this.#deadlines.get(request) ?? performance.now() + (leftMs ?? timeoutMs);
     /** The last node that was taken for the leader, and has stored nothing. */
@@ -120,9 +127,9 @@ export class Rerouter {
     const mustWait = (): boolean => {
       const nowMs = performance.now();
       if (nowMs >= deadlineMs || request.signal.aborted || lifecycle.isStopping) return false;
-      if (broker().leaderChange.isUnderWay) return true;
+      if (this.#isChanging) return true;
       if (tried === undefined || nowMs >= tried.atMs + NEWS_MS) return false;
-      return leaderUrlOf(broker().writeGate()) === tried.url;
+      return leaderUrlOf(writeGate()) === tried.url;
     };
     let isLate = false;
     for (;;) {
@@ -133,7 +140,7 @@ export class Rerouter {
         isLate = true;
         if (request.signal.aborted) return errors.reply(LEADER_CHANGED, request);
       }
-      const refusal = broker().writeGate();
+      const refusal = writeGate();
       if (refusal === undefined) {
         // A route that kept refusing on a leader would otherwise never return to the event loop.
         if (this.#deadlines.has(request) && !isLate) return errors.reply(LEADER_CHANGED, request);
@@ -142,7 +149,7 @@ export class Rerouter {
       const url = leaderUrlOf(refusal);
       if (url === undefined) return errors.reply(refusal, request);
       // Its time has run out, and the leader that this node knows is gone or silent.
-      if (broker().leaderChange.isUnderWay) return errors.reply(LEADER_CHANGED, request);
+      if (this.#isChanging) return errors.reply(LEADER_CHANGED, request);
       if (!forwarder.takes(request)) return errors.reply(refusal, request);
       if (tried !== undefined && (url === tried.url || performance.now() >= deadlineMs))
         return errors.reply(tried.why, request);

@@ -170,6 +170,8 @@ export class Ingestion {
   }
 
   #submit(waiter: number, topic: TopicView, part: Part, number: number): Refusal | undefined {
+    const gate = this.#services.writeGate();
+    if (gate !== undefined) return gate;
     const { broker } = this.#services;
     const { headers, key, keyField, partition, ack } = this.#ingest;
     const { body, ranges, count } = part;
@@ -189,7 +191,7 @@ export class Ingestion {
     });
     const source = body.subarray(ranges[0], ranges[2 * count - 1]);
     const batch = { ...common, records, source, valueBytesMax: this.#rules.valueBytesMax };
-    return broker.produceBatch(waiter, batch, () => undefined);
+    return broker.batches.produce(waiter, batch, () => undefined);
   }
 
   /** The idempotency key of a part. A leader with another size of parts repeats events, where it would otherwise lose some. */

@@ -2,7 +2,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { encodeText } from "../../../base/lib/codecs/bytes.ts";
-import type { BrokerApi } from "../../../engine/broker/mod.ts";
+import type { Broker } from "../../../engine/broker/mod.ts";
 import { localTimeAt, Overtaken, outcomeOf, PinnedTopic } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
@@ -91,11 +91,7 @@ interface ShownQueue {
 }
 
 /** The first consumer group whose name sorts after the given name, in byte order; undefined when there is none. */
-function nextGroup(
-  broker: BrokerApi,
-  topicId: number,
-  after: string | undefined,
-): string | undefined {
+function nextGroup(broker: Broker, topicId: number, after: string | undefined): string | undefined {
   for (const { group } of broker.groups(topicId, after === undefined ? after : encodeText(after)))
     return group;
   return undefined;
@@ -136,7 +132,7 @@ function* groupsAfter(
 
 /** How many members a group has in a topic, and which protocol they use. Only the leader knows. */
 export function membersOf(
-  broker: BrokerApi,
+  broker: Broker,
   topicId: number,
   group: string,
 ): { readonly members: number; readonly protocol: "http" | "kafka" | null } {

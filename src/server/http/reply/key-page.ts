@@ -85,7 +85,7 @@ export function namedKeysReply(
 ): Outcome | Promise<Outcome> {
   const [{ broker, memoryGate }, { encoding, value_bytes: shownBytes }] = [services, query];
   const again = (mayBuild = isAdmitted) => namedKeysReply(services, scope, wanted, query, mayBuild);
-  const found = wanted.names.map((key) => broker.readKey(wanted.namespace, key));
+  const found = wanted.names.map((key) => broker.keyReads.read(wanted.namespace, key));
   const expiries = found.filter((one) => one instanceof Promise);
   if (expiries.length > 0)
     return Promise.all(expiries.map((one) => services.deadlines.bound(one))).then(
@@ -172,7 +172,7 @@ export async function pageOfKeys(
   while (first !== undefined) {
     const from = { namespace, first, isAfter };
     const before = { keys: keys.length, bytes };
-    const step = await reading.run(() => wrapped(broker.listKeys(from, take)));
+    const step = await reading.run(() => wrapped(broker.keyReads.list(from, take)));
     if (step.ended === undefined) {
       first = step.next;
       isAfter = true;
@@ -190,7 +190,7 @@ export async function pageOfKeys(
 
 /** Puts the result of a key listing step into one of two fields: a promise to wait for, or the key from which to continue. */
 const wrapped = (
-  step: ReturnType<HttpServices["broker"]["listKeys"]>,
+  step: ReturnType<HttpServices["broker"]["keyReads"]["list"]>,
 ): {
   readonly next?: Uint8Array | undefined;
   readonly ended?: Promise<Result<undefined, Refusal>>;

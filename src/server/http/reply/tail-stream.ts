@@ -261,7 +261,8 @@ export class TailSource implements StreamSource {
   }
 
   subscribe(wake: () => void): () => void {
-    const { broker } = this.#services;
+    const { liveBroker: broker } = this.#services;
+    if (broker === undefined) return () => undefined;
     const { name, partition } = this.#request;
     const topic = this.#topic;
     if (topic === undefined) return broker.onTopic(name, wake);

@@ -113,7 +113,7 @@ export function adminRoutes(services: HttpServices): readonly Route[] {
     guarded(services, STATUS, () =>
       succeed(
         textReply(
-          `{"ok":true,"last_synced_batch_id":${services.broker.status().lastSyncedBatchId}}`,
+          `{"ok":true,"last_synced_batch_id":${services.liveBroker?.status().lastSyncedBatchId ?? 0}}`,
         ),
       ),
     ),
@@ -136,7 +136,7 @@ export function adminRoutes(services: HttpServices): readonly Route[] {
           );
         }
         const collected = await services.deadlines.bound(
-          services.broker.collect({
+          services.broker.deletions.collect({
             maxAgeMs: body.max_age_ms ?? 0,
             maxBytes: body.max_bytes ?? 0,
           }),

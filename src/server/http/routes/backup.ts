@@ -82,7 +82,7 @@ async function begin(
   }
   services.keepOpen(request);
   for (let waitedMs = 0; ; waitedMs += REPAIR_POLL_MS) {
-    const backup = services.broker.backup({ held, skipsDamage });
+    const backup = services.broker.backups.open({ held, skipsDamage });
     if (backup.ok) {
       const headers = { ...HEADERS, "ayder-repairs-damage": String(backup.value.repairsDamage) };
       return succeed(streamedReply(streamOf(services, backup.value), { headers }));

@@ -76,6 +76,16 @@ const TRANSFER = change("transfer", {
   reply: NodeReply,
 });
 
+/** What a node knows of its cluster while its log is not open. */
+const NO_MEMBERS = {
+  leaderId: undefined,
+  term: 0,
+  epoch: 0,
+  isChanging: false,
+  featureLevel: 0,
+  nodes: [],
+};
+
 /** Creates the HTTP routes that show and change the members of the cluster. */
 export const clusterRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, MEMBERSHIP, ({ request }) => {
@@ -83,7 +93,8 @@ export const clusterRoutes = (services: HttpServices): readonly Route[] => [
     if (!query.ok) return query;
     const elsewhere = query.value.leader === true ? services.broker.leaderGate() : undefined;
     if (elsewhere !== undefined) return fail(elsewhere);
-    const { leaderId, term, epoch, isChanging, featureLevel, nodes } = services.broker.membership();
+    const { leaderId, term, epoch, isChanging, featureLevel, nodes } =
+      services.liveBroker?.membership() ?? NO_MEMBERS;
     const peers = services.peers?.();
     return succeed(
       jsonReply({
@@ -119,7 +130,7 @@ export const clusterRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, ADD, (call) =>
     withJson(services, call, AddNodeBody, async (body) => {
       const added = await services.deadlines.bound(
-        services.broker.addNode({
+        services.broker.members.add({
           nodeId: body.node_id,
           address: body.advertise_addr,
           httpUrl: body.http_addr ?? guessedUrl(services, body.advertise_addr),
@@ -136,7 +147,7 @@ export const clusterRoutes = (services: HttpServices): readonly Route[] => [
     services,
     PROMOTE,
     changeOf(services, async (nodeId) => {
-      const promoted = await services.deadlines.bound(services.broker.promoteNode(nodeId));
+      const promoted = await services.deadlines.bound(services.broker.members.promote(nodeId));
       if (!promoted.ok) return promoted;
       const { index } = promoted.value;
       return succeed(jsonReply({ ok: true, index, node_id: nodeId, role: "voter" }));
@@ -146,7 +157,7 @@ export const clusterRoutes = (services: HttpServices): readonly Route[] => [
     services,
     REMOVE,
     changeOf(services, async (nodeId) => {
-      const removed = await services.deadlines.bound(services.broker.removeNode(nodeId));
+      const removed = await services.deadlines.bound(services.broker.members.remove(nodeId));
       if (!removed.ok) return removed;
       const { index } = removed.value;
       return succeed(jsonReply({ ok: true, index, node_id: nodeId, removed: true }));
@@ -156,7 +167,7 @@ export const clusterRoutes = (services: HttpServices): readonly Route[] => [
     services,
     TRANSFER,
     changeOf(services, async (nodeId) => {
-      const transferred = await services.broker.transferLeadership(nodeId);
+      const transferred = await services.broker.handOver.request(nodeId);
       return transferred.ok
         ? succeed(jsonReply({ ok: true, node_id: nodeId }))
         : fail(transferred.error);

@@ -75,7 +75,7 @@ export const commitRoutes = (services: HttpServices): readonly Route[] => [
 ];
 
 async function commit(services: HttpServices, request: Commit): Promise<Answer> {
-  const committed = await services.deadlines.bound(services.broker.commit(request));
+  const committed = await services.deadlines.bound(services.broker.groupChanges.commit(request));
   if (!committed.ok) return committed;
   const ignored = committed.value.some(({ isIgnored }) => isIgnored) ? '"ignored":true,' : "";
   const now = committed.value.map(({ committedOffset = null }) => committedOffset);

@@ -215,7 +215,7 @@ async function reset(
     member,
     generation,
   };
-  const moved = await services.deadlines.bound(topic.value.broker.resetGroup(request));
+  const moved = await services.deadlines.bound(topic.value.broker.groupChanges.reset(request));
   if (!moved.ok) return moved;
   return succeed(
     jsonReply({

@@ -1,7 +1,7 @@
 // Health checks for load balancers and orchestrators.
 
 import { succeed } from "../../../base/lib/result.ts";
-import { readGate } from "../../serving/mod.ts";
+import { readGate, readinessOf } from "../../serving/mod.ts";
 import { guarded } from "../guarded.ts";
 import { JSON_HEADERS, textReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
@@ -56,10 +56,11 @@ function notReady(reason: string, services: HttpServices): Response {
  * Whether a node that has just started could not yet elect a leader with each of the others. A leader is never held back:
  * a cluster with a majority must have a node that serves.
  */
-function isConnecting({ broker, config, lifecycle }: HttpServices): boolean {
+function isConnecting({ liveBroker, config, lifecycle }: HttpServices): boolean {
   if (config.cluster === undefined || performance.now() > lifecycle.openedMs + CONNECTING_MS)
     return false;
-  const { leaderId, nodes } = broker.membership();
+  if (liveBroker === undefined) return true;
+  const { leaderId, nodes } = liveBroker.membership();
   if (leaderId === config.cluster.nodeId) return false;
   const isLinked = ({ isVoter, health }: (typeof nodes)[number]): boolean =>
     !isVoter || (health.isConnected && Number.isFinite(health.lastContactMs));
@@ -76,7 +77,7 @@ export const healthRoutes = (services: HttpServices): readonly Route[] => [
     return succeed(textReply('{"ok":true}'));
   }),
   guarded(services, READY, () => {
-    const reason = services.lifecycle.isStopping ? "stopping" : services.broker.status().reason;
+    const reason = services.lifecycle.isStopping ? "stopping" : readinessOf(services).reason;
     if (reason === "") return succeed(textReply('{"ready":true}'));
     return succeed(notReady(reason, services));
   }),

@@ -7,7 +7,7 @@ import { type Hook, limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { type ErrorCode, refuse } from "../../../base/model/errors.ts";
 import type { HookEvent, Received } from "../../../engine/broker/mod.ts";
-import { createOnDemand, LARGE_BYTES, SLIGHT_BYTES } from "../../serving/mod.ts";
+import { createOnDemand, LARGE_BYTES, outcomeOf, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { LEADER_CHANGED } from "../errors.ts";
 import { FORWARDED_BY } from "../forward/heads.ts";
 import { guarded } from "../guarded.ts";
@@ -156,7 +156,8 @@ async function attempt(
   request: Request,
   event: HookEvent,
 ): Promise<Received> {
-  const received = await store(services, event);
+  const stored = await outcomeOf(store(services, event));
+  const received = stored.ok ? stored.value : stored;
   if (received.ok || received.error.code !== "redirect_to_leader") return received;
   const reply = await services.forwarder?.insist(received.error, request, event.record.value);
   const said: unknown = await reply?.json().catch(() => undefined);

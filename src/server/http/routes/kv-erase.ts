@@ -60,10 +60,9 @@ class Eraser implements WriteHandler {
     const { config, waiters } = this.#services;
     const { namespace } = path.value;
     waiters.extend(slot, timeoutOf(timeoutMs, config));
-    this.#find(namespace, query.value).then(
-      (page) => this.#erase(slot, namespace, page, query.value),
-      (error: unknown) => waiters.refuse(slot, failed(this.#services, DOC.path, error)),
-    );
+    this.#find(namespace, query.value)
+      .then((page) => this.#erase(slot, namespace, page, query.value))
+      .catch((error: unknown) => waiters.refuse(slot, failed(this.#services, DOC.path, error)));
     return "later";
   }
 
@@ -118,9 +117,13 @@ class Eraser implements WriteHandler {
         keysDeletedReply(outcome, nextAfter !== null, synced, more),
       timing,
     );
-    const refusal = broker.transact(waiters.taken(slot, undefined), transaction, (came) => {
-      outcome = came;
-    });
+    const refusal = broker.transactions.transact(
+      waiters.taken(slot, undefined),
+      transaction,
+      (came) => {
+        outcome = came;
+      },
+    );
     if (refusal === undefined) waiters.copied(slot);
     else waiters.refuse(slot, refusal);
   }

@@ -34,7 +34,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   if (!query.ok) return query;
   const { after = "", limit = limits.KEY_LIST_DEFAULT } = query.value;
   const page = (): Outcome => {
-    const rest = services.broker
+    const rest = services.broker.keyReads
       .namespaces()
       .filter(({ name }) => name > after && grant.may("read", name))
       .sort((left, right) => (left.name < right.name ? -1 : 1));

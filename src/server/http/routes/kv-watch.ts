@@ -8,12 +8,8 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import {
-  type KeyChange,
-  type KeyChangesFound,
-  WAITING_BROKER,
-} from "../../../engine/broker/mod.ts";
-import { readGate } from "../../serving/mod.ts";
+import type { KeyChange, KeyChangesFound } from "../../../engine/broker/mod.ts";
+import { outcomeOf, readGate } from "../../serving/mod.ts";
 import { claimOf } from "../access.ts";
 import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
@@ -73,7 +69,9 @@ function open(services: HttpServices, call: Call, asked: WatchRequest): Outcome 
   };
   // Check first whether the log still has the requested changes, because an error status cannot be sent after the stream
   // has started.
-  const found = services.reading.run(() => services.broker.keyChanges(asked.namespace, from.value));
+  const found = services.reading.run(() =>
+    services.broker.keyChanges.read(asked.namespace, from.value),
+  );
   return found instanceof Promise ? found.then(begin) : begin(found);
 }
 
@@ -158,14 +156,21 @@ class Watch implements StreamSource {
   }
 
   subscribe(wake: () => void): () => void {
-    return this.#services.broker.onKeyChange(this.#asked.namespace, this.#nextIndex, wake);
+    const { liveBroker } = this.#services;
+    return (
+      liveBroker?.onKeyChange(this.#asked.namespace, this.#nextIndex, wake) ?? (() => undefined)
+    );
   }
 
   async next(): Promise<NextChunk> {
-    const { broker, lifecycle, reading, replyMemory } = this.#services;
-    if (lifecycle.isStopping) return this.end("stopping");
+    if (this.#services.lifecycle.isStopping) return this.end("stopping");
     // A re-sync may take long, and another node can go on at once.
-    if (broker === WAITING_BROKER) return this.end("not_ready");
+    const chunk = await outcomeOf(this.#next());
+    return chunk.ok ? chunk.value : this.end("not_ready");
+  }
+
+  async #next(): Promise<NextChunk> {
+    const { broker, reading, replyMemory } = this.#services;
     await replyMemory.waitForHeadroom(this.#scope);
     if (this.#lastKey !== undefined) {
       const keys = await this.#keysAfter(this.#lastKey);
@@ -173,7 +178,7 @@ class Watch implements StreamSource {
       return keys.length > 0 ? keys : "poll again";
     }
     const found = await reading.run(() =>
-      broker.keyChanges(this.#asked.namespace, this.#nextIndex),
+      broker.keyChanges.read(this.#asked.namespace, this.#nextIndex),
     );
     if (isMissing(found, this.#nextIndex)) return this.end("offset_out_of_range");
     const hasMore = found.nextIndex > this.#nextIndex;
@@ -186,7 +191,7 @@ class Watch implements StreamSource {
 
   /** The next page of the watch's initial key listing, as events; undefined when the keys cannot be read. */
   async #keysAfter(after: Uint8Array): Promise<Uint8Array | undefined> {
-    // During a re-sync the node seems to have no keys, which would complete the listing.
+    // After a re-sync the node may not have all keys yet, which would complete the listing.
     if (readGate(this.#services) !== undefined) return undefined;
     const { namespace, prefix, encoding } = this.#asked;
     const query = { prefix, limit: limits.KEY_LIST_MAX, values: true, encoding };

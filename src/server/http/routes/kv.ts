@@ -257,10 +257,10 @@ function read(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const { namespace } = path.value;
   const { key, isMeta } = place.value;
   const answer = (isAdmitted = false): Outcome | Promise<Outcome> => {
-    const found = services.broker.readKey(namespace, key);
+    const found = services.broker.keyReads.read(namespace, key);
     if (found instanceof Promise)
       return services.deadlines.bound(found).then((ended) => (ended.ok ? answer() : ended));
-    if (found === undefined) return noKey(key, services.broker.hasExpired(namespace, key));
+    if (found === undefined) return noKey(key, services.broker.keyReads.hasExpired(namespace, key));
     if (isMeta) return succeed(metaReply(services, found));
     const { length } = found.value;
     if (length > LARGE_BYTES && !isAdmitted)

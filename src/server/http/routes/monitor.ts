@@ -130,8 +130,8 @@ function memoryOf({ shares: { pool } }: HttpServices, grant: Grant) {
   return { used_bytes: pool.usedBytes, max_bytes: pool.fullBytes, owners };
 }
 
-function nodesOf({ broker, monitor }: HttpServices) {
-  const { nodes: members, leaderId, term } = broker.membership();
+function nodesOf({ liveBroker, monitor }: HttpServices) {
+  const { nodes: members = [], leaderId, term = 0 } = liveBroker?.membership() ?? {};
   const views = monitor.cluster?.members;
   const nodes = members.map(({ nodeId, httpUrl, isVoter, health }) => {
     const view = views?.find((one) => one.nodeId === nodeId);

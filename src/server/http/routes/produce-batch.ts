@@ -109,7 +109,7 @@ class BatchHandler implements WriteHandler {
     };
     // The request lives until its reply, and would keep the records.
     this.#large.delete(request);
-    return broker.produceBatch(waiters.taken(slot, undefined), batch, note);
+    return broker.batches.produce(waiters.taken(slot, undefined), batch, note);
   }
 
   /** Reads the next step of a request's body. Undefined: there is more to read. */

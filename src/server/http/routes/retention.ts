@@ -53,7 +53,7 @@ export const retentionRoutes = (services: HttpServices): readonly Route[] => [
       const refusal = topicRefusal(call.grant, "full", body.topic);
       if (refusal !== undefined) return fail(refusal);
       const removed = await services.deadlines.bound(
-        services.broker.deleteBefore({
+        services.broker.deletions.deleteBefore({
           topic: body.topic,
           partition: body.partition,
           beforeOffset: body.before_offset,
@@ -77,7 +77,7 @@ export const retentionRoutes = (services: HttpServices): readonly Route[] => [
       const made = body.topic === "*" ? succeed(false) : await ensureTopic(services, call, body);
       if (!made.ok) return made;
       const set = await services.deadlines.bound(
-        services.broker.setRetention({
+        services.broker.controls.setRetention({
           topic: body.topic,
           partition: body.partition,
           ttlMs: body.ttl_ms,

@@ -169,7 +169,7 @@ export class ScheduleWriter implements WriteHandler {
     waiters.extend(slot, timeoutOf(undefined, config));
     const idempotencyKey = key === undefined ? undefined : encodeText(grant.ownKey(key));
     const transaction = { ...EMPTY_TRANSACTION, idempotencyKey, schedules: [change] };
-    return broker.transact(waiters.taken(slot, undefined), transaction, (outcome) => {
+    return broker.transactions.transact(waiters.taken(slot, undefined), transaction, (outcome) => {
       waiters.warn(slot, [
         ...timerWarnings([change], outcome.scheduled),
         ...clockWarnings([change], broker.clockAheadMs()),

@@ -172,7 +172,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       const { topic: name = "" } = call.params;
       const request = { name, changesOf: () => succeed(changesOf(settings)) };
       const changed = await services.deadlines.bound(
-        services.broker.configureTopics([request]).then(onlyOutcome),
+        services.broker.topicChanges.configure([request]).then(onlyOutcome),
       );
       const topic = changed.ok ? findTopic(services, call.grant, name) : changed;
       if (!topic.ok) return topic;
@@ -187,7 +187,9 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
     const { topic: name = "" } = call.params;
     const topic = findTopic(services, call.grant, name);
     if (!topic.ok) return topic;
-    const deleted = await services.deadlines.bound(services.broker.deleteTopic(topic.value));
+    const deleted = await services.deadlines.bound(
+      services.broker.deletions.deleteTopic(topic.value),
+    );
     if (!deleted.ok) return deleted;
     return succeed(
       jsonReply({ ok: true, deleted: true, deleted_count: deleted.value.deletedRecords }),

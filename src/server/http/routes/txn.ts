@@ -131,7 +131,7 @@ class Transactor implements WriteHandler {
     };
     waiters.mark(slot, maker, timing);
     waiters.extend(slot, timeoutOf(timeoutMs, config));
-    return broker.transact(waiters.taken(slot, undefined), transaction, (came) => {
+    return broker.transactions.transact(waiters.taken(slot, undefined), transaction, (came) => {
       outcome = came;
       waiters.warn(slot, [
         ...timerWarnings(transaction.schedules ?? [], came.scheduled),

@@ -142,6 +142,7 @@ export class HttpThread {
       config,
       logger,
       broker: this.#broker,
+      writeGate: () => this.#broker.writeGate(),
       alarms: this.#alarms,
       admission,
       arrivals: new Arrivals({

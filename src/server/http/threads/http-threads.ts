@@ -76,11 +76,11 @@ export class HttpThreads {
   showState(): void {
     const services = this.#services;
     if (services === undefined) return;
-    const { broker, authority } = services;
+    const { liveBroker: broker, authority } = services;
     this.#showTokens(authority);
     this.#showHooks(services.hooks.all);
-    this.#shared.isWritable = broker.writeGate() === undefined;
-    const { topicsChanged } = broker;
+    this.#shared.isWritable = services.writeGate() === undefined;
+    const topicsChanged = broker?.topicsChanged ?? 0;
     if (this.#topics.broker === broker && this.#topics.changed === topicsChanged) return;
     this.#topics = { broker, changed: topicsChanged };
     this.#shared.topicsState += 1;

@@ -138,7 +138,7 @@ export class IncomingRequests {
     const open: Open = { client, rest: undefined };
     this.#open.set(number, open);
     try {
-      const gate = services.broker.writeGate();
+      const gate = services.writeGate();
       const answer =
         gate === undefined ? await operation.run(services, JSON.parse(json), client) : fail(gate);
       if (!answer.ok) {

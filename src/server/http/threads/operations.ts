@@ -16,9 +16,9 @@ export const OPERATIONS: readonly Operation[] = [
 ];
 
 /** The main thread checks the write gate when it runs an operation, and confirms its leadership before it reports a missing topic. */
-const CHECKED_BY_MAIN: RouteServices["broker"] = {
+const CHECKED_BY_MAIN: Pick<RouteServices, "writeGate" | "broker"> = {
   writeGate: () => undefined,
-  readBarrier: () => Promise.resolve(succeed(undefined)),
+  broker: { readBarrier: () => Promise.resolve(succeed(undefined)) },
 };
 
 /** Creates the routes of all operations for an HTTP thread. */
@@ -28,7 +28,7 @@ export function operationRoutes(own: WriteServices, requests: OutgoingRequests):
     get authority() {
       return own.authority;
     },
-    broker: CHECKED_BY_MAIN,
+    ...CHECKED_BY_MAIN,
   };
   return OPERATIONS.map((operation, index) =>
     checkingRoute(services, operation, (checked, request) =>

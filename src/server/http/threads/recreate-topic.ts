@@ -1,7 +1,7 @@
 // Creates a topic on demand for a produce request of an HTTP thread. Such a request names its topic by a cached id, and the
 // topic may have been deleted since.
 
-import { type Result, succeed } from "../../../base/lib/result.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { ProduceRequest } from "../../../base/model/produce.ts";
 import { newTopicDefaults, writableTopic } from "../../serving/mod.ts";
@@ -25,6 +25,8 @@ export async function forNewTopic(
     ranges: request.ranges?.slice(),
   };
   for (;;) {
+    const gate = services.writeGate();
+    if (gate !== undefined) return fail(gate);
     const { broker } = services;
     const created = await broker.createTopic({ name, defaults: newTopicDefaults(services) });
     if (!created.ok) return created;

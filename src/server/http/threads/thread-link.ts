@@ -353,7 +353,7 @@ export class ThreadLink implements WriteOwner {
   }
 
   #sendTopic(name: Uint8Array): void {
-    const topic = this.#services.broker.topic(Buffer.from(name).toString());
+    const topic = this.#services.liveBroker?.topic(Buffer.from(name).toString());
     if (topic === undefined) return;
     this.#remember(topic.id, topic.name);
     this.out.begin(TO_HTTP.topic, name.length);

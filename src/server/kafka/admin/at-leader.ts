@@ -148,7 +148,7 @@ async function askLeader(
     if (!isSent) queueMicrotask(wake);
     // A re-sync replaces the broker, whose successor knows nothing of the request.
     call.serving.alarms.everyTick(() => {
-      if (!isOver && call.broker !== broker) wake();
+      if (!isOver && call.serving.liveBroker !== broker) wake();
       return !isOver;
     });
     return () => cancel?.();

@@ -86,7 +86,7 @@ async function resize(
         call,
         "AlterPartitionReassignments",
         requests,
-        call.broker.configureTopics(requests, false),
+        call.broker.topicChanges.configure(requests, false),
       ),
     CODE.invalidReplicaAssignment,
     timeoutMs,
@@ -119,7 +119,7 @@ export const ALTER_PARTITION_REASSIGNMENTS = atLeader({
     reply.error ? [reply] : reply.topics?.flatMap(({ partitions }) => partitions ?? []),
   handle: async ({ mayResize, topics, timeoutMs }, call) => {
     if (!(await confirmLead(call))) return { mayResize, error: CODE.notController };
-    const brokers = new Set(call.broker.kafkaNumbers().brokers.map(({ id }) => id));
+    const brokers = new Set(call.broker.kafkaBrokers.numbers().brokers.map(({ id }) => id));
     const factors = new Map<string, number>();
     const storedOf = (name: string): number =>
       call.broker.topicSettings(call.broker.topic(name)?.id ?? 0).replicas;

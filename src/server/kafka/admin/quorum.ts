@@ -31,7 +31,7 @@ const MEMBERS = listOf({
 
 /** The quorum as the leader sees it. A member without a Kafka listener has the number -1. */
 function quorumOf({ broker }: Call) {
-  const { brokers, leaderId } = broker.kafkaNumbers();
+  const { brokers, leaderId } = broker.kafkaBrokers.numbers();
   const { nodes, term, lastIndex } = broker.membership();
   const members = nodes.map(({ nodeId, isVoter, health: { lagEntries = 0, lastContactMs } }) => {
     const heardMs = Math.max(-1, Math.round(Date.now() - lastContactMs));
@@ -102,7 +102,7 @@ export const DESCRIBE_QUORUM: typeof AT_LEADER = {
   ...AT_LEADER,
   async handle(request, call) {
     const reply = await AT_LEADER.handle(request, call);
-    const { brokers } = call.broker.kafkaBrokers(call.listener);
+    const { brokers } = call.broker.kafkaBrokers.list(call.listener);
     // Java's client refuses a name that is empty or in lower case.
     const name = call.listener.toUpperCase() || "DEFAULT";
     const nodes = brokers.map(({ id, host, port }) => ({ id, listeners: [{ name, host, port }] }));

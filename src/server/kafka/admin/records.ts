@@ -48,11 +48,13 @@ async function deleteBefore(
   if (beforeOffset <= startOffset) return { startOffset };
   const remove = () =>
     call.serving.deadlines.bound(
-      call.broker.deleteBefore({ topic: name, partition, beforeOffset }).then((outcome) => {
-        const fields = { topic: name, partition, before_offset: beforeOffset };
-        if (outcome.ok) call.serving.audit.changed(call.grant, "DeleteRecords", fields);
-        return outcome;
-      }),
+      call.broker.deletions
+        .deleteBefore({ topic: name, partition, beforeOffset })
+        .then((outcome) => {
+          const fields = { topic: name, partition, before_offset: beforeOffset };
+          if (outcome.ok) call.serving.audit.changed(call.grant, "DeleteRecords", fields);
+          return outcome;
+        }),
       commitMs(call, timeoutMs),
     );
   // A start inside a pack needs the bucket.

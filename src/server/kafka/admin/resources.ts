@@ -32,8 +32,8 @@ export const LIST_CONFIG_RESOURCES = api({
     );
     const all = [
       ...topics.map(({ name }) => ({ name, type: RESOURCE.topic })),
-      ...broker
-        .kafkaBrokers(listener)
+      ...broker.kafkaBrokers
+        .list(listener)
         .brokers.map(({ id }) => ({ name: `${id}`, type: RESOURCE.broker })),
     ];
     return { resources: all.filter(({ type }) => types.length === 0 || types.includes(type)) };

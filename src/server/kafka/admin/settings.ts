@@ -192,7 +192,7 @@ async function alter<Setting extends Given>(
         call,
         isDryRun ? undefined : "AlterConfigs",
         requests,
-        call.broker.configureTopics(requests, isDryRun),
+        call.broker.topicChanges.configure(requests, isDryRun),
       ),
     CODE.invalidConfig,
   );

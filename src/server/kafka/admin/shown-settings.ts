@@ -84,7 +84,7 @@ export function nodeSettings(call: Call): Shown[] {
   const { config } = call.serving;
   const own = [
     ["auto.create.topics.enable", config.createsTopics, TYPE.boolean],
-    ["default.replication.factor", call.broker.kafkaNumbers().brokers.length, TYPE.int],
+    ["default.replication.factor", call.broker.kafkaBrokers.numbers().brokers.length, TYPE.int],
     ["delete.topic.enable", true, TYPE.boolean],
     ["num.partitions", config.kafka?.partitions, TYPE.int],
     [

@@ -106,7 +106,7 @@ function creator(call: Call, action: string, isDryRun: boolean) {
       call,
       isDryRun ? undefined : action,
       requests,
-      call.broker.createTopics(requests, isDryRun, assumed),
+      call.broker.topicChanges.create(requests, isDryRun, assumed),
     );
 }
 
@@ -144,7 +144,7 @@ export const CREATE_TOPICS = atLeader({
       timeoutMs,
     );
     const { broker, version } = call;
-    const nodes = broker.kafkaNumbers().brokers.length;
+    const nodes = broker.kafkaBrokers.numbers().brokers.length;
     const encode = encoderAhead(NEW_SETTING, { version, isFlexible: true });
     // Topics without settings of their own all show the same.
     const usual = encode(shownWith(call, {}));
@@ -233,7 +233,7 @@ async function deleteTopic(
   const topic = byId ?? listedTopic(call.broker, name);
   if (topic === undefined) return UNKNOWN;
   const deleted = await call.serving.deadlines.bound(
-    call.broker.deleteTopic(topic).then((outcome) => {
+    call.broker.deletions.deleteTopic(topic).then((outcome) => {
       if (outcome.ok) call.serving.audit.changed(call.grant, "DeleteTopics", { topic: name });
       return outcome;
     }),

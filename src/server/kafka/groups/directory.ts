@@ -108,7 +108,7 @@ export const LIST_GROUPS = api({
       return { error: call.broker.status().hasLeader ? CODE.none : CODE.coordinatorNotAvailable };
     const { broker } = call;
     const names = await storedNames(call);
-    if (call.broker !== broker) return { error: CODE.coordinatorLoading };
+    if (call.serving.liveBroker !== broker) return { error: CODE.coordinatorLoading };
     const { kafkaGroups } = broker;
     for (const name of kafkaGroups.names(groupUserOf(call, "read"))) names.add(name);
     const [hasState, hasKind] = [filterOf(states), filterOf(kinds)];

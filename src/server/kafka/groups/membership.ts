@@ -50,7 +50,7 @@ function coordinatorOf(call: ConnectionCall, keyType: number) {
       error: CODE.invalidRequest,
       message: `Coordinators of type ${keyType} are not supported`,
     };
-  const { brokers, leaderId, isLeaderStarting } = broker.kafkaBrokers(call.listener);
+  const { brokers, leaderId, isLeaderStarting } = broker.kafkaBrokers.list(call.listener);
   // kafkajs repeats this request, but not those that a leader refuses before it serves.
   return (
     brokers.find(({ id }) => id === leaderId && !isLeaderStarting) ?? {

@@ -76,11 +76,11 @@ function store(node: SimNode, submit: (waiter: number) => Refusal | undefined): 
 
 const transact = (node: SimNode, parts: Partial<Transaction>): void =>
   store(node, (waiter) =>
-    node.broker.transact(waiter, { ...EMPTY_TRANSACTION, ...parts }, () => undefined),
+    node.broker.transactions.transact(waiter, { ...EMPTY_TRANSACTION, ...parts }, () => undefined),
   );
 
 const recordsIn = ({ broker }: SimNode): number =>
-  times(PARTITIONS, (i) => broker.recordCount(1, i)).reduce((sum, count) => sum + count);
+  times(PARTITIONS, (i) => broker.records.count(1, i)).reduce((sum, count) => sum + count);
 
 test("records fit, alone, in batches, in transactions, from hooks and from schedules", () => {
   fc.assert(
@@ -106,7 +106,7 @@ test("records fit, alone, in batches, in transactions, from hooks and from sched
       store(node, (waiter) =>
         broker.produce(waiter, { ...requestFor(1, 0, record), idempotencyKey }),
       );
-      store(node, (waiter) => broker.produceBatch(waiter, batch, () => undefined));
+      store(node, (waiter) => broker.batches.produce(waiter, batch, () => undefined));
       transact(node, { produce: spread, idempotencyKey });
       node.good(
         broker.hooks.receive({
@@ -141,7 +141,7 @@ test("whole batches fit: alone, and between the records of their own and of othe
         const body = wholeBatch(times(8, () => value));
         const producerId = isIdempotent ? i : -1;
         const batch = { ...emptyEncodedBatch(), topicId: 1, partition, producerId, count: 8, body };
-        expect(node.broker.produceEncoded(1000 + i, batch)).toBeUndefined();
+        expect(node.broker.encoded.produce(1000 + i, batch)).toBeUndefined();
       }
       node.outcome(999 + writes.length);
       expect(recordsIn(node)).toBe(8 * writes.length + writes.filter((one) => one[3]).length);
@@ -179,7 +179,9 @@ test("jobs fit: leased from all partitions, as dead letters, and redriven or cop
         left -= messages.length;
       }
       if (isDeleted)
-        node.good(node.broker.deleteBefore({ topic: TOPIC, partition: 0, beforeOffset: 1 }));
+        node.good(
+          node.broker.deletions.deleteBefore({ topic: TOPIC, partition: 0, beforeOffset: 1 }),
+        );
       const redriven = node.good(
         queues.resend({ topic: "dead", max: PARTITIONS, only: {}, mayWrite: () => true }),
       );
@@ -291,7 +293,8 @@ test("transactions and positions of Kafka fit", () => {
             count: 8,
             body: bodies[i % 6] as Uint8Array,
           };
-          if (transactions.admit(sender, batch) === undefined) node.broker.produceEncoded(i, batch);
+          if (transactions.admit(sender, batch) === undefined)
+            node.broker.encoded.produce(i, batch);
         }
         expect(node.wait(transactions.addPositions(sender, caller, positions))).toEqual(stored);
         expect(node.wait(kafkaGroups.commit(caller, positions))).toEqual(stored);
@@ -299,7 +302,7 @@ test("transactions and positions of Kafka fit", () => {
         expect(node.wait(transactions.end(sender, isCommit, 8)).ok).toBe(true);
         expect(recordsIn(node)).toBe(isCommit ? 48 * partitions : 0);
         node.good(
-          node.broker.resetGroup({
+          node.broker.groupChanges.reset({
             topic: { id: 1, name: TOPIC },
             group,
             to: "earliest",

@@ -59,7 +59,10 @@ function shownIn(slice: RecordSlice, from = slice.baseOffset): Shown[] {
 /** Reads as HTTP, queues and SQL do. Each page ends where the reader's own limit does. */
 function read({ node, topicId }: KafkaNode, partition: number, from: number, limit: Limit) {
   const records: Shown[] = [];
-  const end = Math.min(from + limit.offsets, node.broker.partition(topicId, partition).nextOffset);
+  const end = Math.min(
+    from + limit.offsets,
+    node.broker.records.range(topicId, partition).nextOffset,
+  );
   for (let offset = from; offset < end; ) {
     const before = offset;
     const take = ({ slices }: { slices: readonly RecordSlice[] }): void => {
@@ -71,7 +74,7 @@ function read({ node, topicId }: KafkaNode, partition: number, from: number, lim
         if (next < slice.baseOffset + slice.count) return;
       }
     };
-    const found = node.broker.read({ ...limit, topicId, partition, offset });
+    const found = node.broker.records.read({ ...limit, topicId, partition, offset });
     if (found instanceof Promise) node.wait(found.then(take));
     else take(found);
     expect(offset).toBeGreaterThan(before);
@@ -82,7 +85,7 @@ function read({ node, topicId }: KafkaNode, partition: number, from: number, lim
 /** What one read of all partitions returns of those that it reaches. Its limit cuts at chunks, which differ between the forms. */
 function readSet({ node, topicId }: KafkaNode, limit: Limit): [number, Shown][] {
   const reads = Array.from({ length: PARTITIONS }, (_, partition) => {
-    const { startOffset: offset } = node.broker.partition(topicId, partition);
+    const { startOffset: offset } = node.broker.records.range(topicId, partition);
     return { ...limit, topicId, partition, offset };
   });
   const take = ({ batches }: RecordSet): [number, Shown][] =>
@@ -92,7 +95,7 @@ function readSet({ node, topicId }: KafkaNode, limit: Limit): [number, Shown][] 
       const records = (batch?.slices ?? []).flatMap((slice) => shownIn(slice, offset));
       return records.map((record): [number, Shown] => [partition, record]);
     });
-  const set = node.broker.readSet(reads, limit);
+  const set = node.broker.records.readSet(reads, limit);
   return set instanceof Promise ? node.wait(set.then(take)) : take(set);
 }
 
@@ -121,7 +124,7 @@ async function fetched(
   version: number,
 ) {
   const records = [];
-  const { nextOffset } = side.node.broker.partition(side.topicId, index);
+  const { nextOffset } = side.node.broker.records.range(side.topicId, index);
   const end = Math.min(from + limit.offsets, nextOffset);
   for (let offset = from; offset < end; ) {
     const part = await side.fetch(index, offset, limit.maxBytes, version);
@@ -287,7 +290,7 @@ class Twins {
       // The leader measures what compaction has removed some time later.
       const topic = node.replica.state.byId(topicId) as Topic;
       node.until(() => node.replica.compaction.isSizeKnown(topic, partition));
-      const { bytes, ...range } = node.broker.partition(topicId, partition);
+      const { bytes, ...range } = node.broker.records.range(topicId, partition);
       sizes.push(bytes);
       return range;
     });
@@ -301,13 +304,15 @@ class Twins {
     const isReclaimed = this.#random.chance(0.5);
     const sizes: number[] = [];
     await this.#both("deletion", ({ node, topicId }) => {
-      const freed = node.good(node.broker.deleteBefore({ topic: "t", partition, beforeOffset }));
+      const freed = node.good(
+        node.broker.deletions.deleteBefore({ topic: "t", partition, beforeOffset }),
+      );
       if (isReclaimed) node.replica.log.reclaimer.hurry();
       node.rest();
       sizes.push(freed.freedBytes);
       // Only at the level of whole batches does compaction free aborted ranges, whose offsets then count again.
       const count = this.#holeBytesMax > 0 ? undefined : freed.deletedCount;
-      return [node.broker.partition(topicId, partition).startOffset, count];
+      return [node.broker.records.range(topicId, partition).startOffset, count];
     });
     this.#expectSame("freed bytes", sizes);
   }
@@ -388,7 +393,7 @@ class Twins {
 
   #all(side: KafkaNode): Shown[][] {
     return Array.from({ length: PARTITIONS }, (_, partition) => {
-      const { startOffset } = side.node.broker.partition(side.topicId, partition);
+      const { startOffset } = side.node.broker.records.range(side.topicId, partition);
       return read(side, partition, startOffset, ALL);
     });
   }

@@ -45,8 +45,8 @@ function history(node: SimNode, topicId: number, prng: Prng) {
       one.ended = indexesOf(() => producer.end(one.isCommitted));
       open.delete(producer);
     } else {
-      const beforeOffset = node.broker.partition(topicId, partition).nextOffset;
-      node.good(node.broker.deleteBefore({ topic: "t", partition, beforeOffset }));
+      const beforeOffset = node.broker.records.range(topicId, partition).nextOffset;
+      node.good(node.broker.deletions.deleteBefore({ topic: "t", partition, beforeOffset }));
     }
     if (prng.chance(0.5)) runFor(node, prng.below(200));
   }
@@ -126,7 +126,7 @@ test.each(SEEDS)(
       const seen = records
         .filter(({ partition, offset }) => !isCommitted || offset >= starts[partition])
         .flatMap(({ partition, offset, value }) => [
-          node.broker.recordCount(topicId, partition, offset, offset + 1) === 1,
+          node.broker.records.count(topicId, partition, offset, offset + 1) === 1,
           repaired.has(value),
           saved.has(value),
         ]);

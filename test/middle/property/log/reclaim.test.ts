@@ -90,7 +90,7 @@ describe("what is alive", () => {
             for (const { id, partitions } of topics)
               for (const [partition, { records, floor }] of partitions.entries()) {
                 expect(node.values(id, partition)).toEqual(records.slice(floor));
-                const found = node.broker.partition(id, partition);
+                const found = node.broker.records.range(id, partition);
                 expect(found).toEqual({
                   startOffset: floor,
                   nextOffset: records.length,
@@ -126,13 +126,15 @@ describe("what is alive", () => {
                   partition: step.partition,
                   beforeOffset,
                 };
-                const { freedBytes } = node.good(node.broker.deleteBefore(request));
+                const { freedBytes } = node.good(node.broker.deletions.deleteBefore(request));
                 expect(freedBytes).toBe(storedBytes(records.slice(floor, beforeOffset)));
                 partition.floor = beforeOffset;
                 break;
               }
               case "delete": {
-                node.good(node.broker.deleteTopic(node.broker.topic(names.get(topic.id) ?? "")!));
+                node.good(
+                  node.broker.deletions.deleteTopic(node.broker.topic(names.get(topic.id) ?? "")!),
+                );
                 const next = fresh();
                 names.set(next.id, `t${made - 1}`);
                 topics[step.topic] = next;

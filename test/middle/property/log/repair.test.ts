@@ -38,7 +38,7 @@ function history(seed: number) {
   const node = SimNode.ready(simDisk(seed, { writesOnce: false }), { limits });
   const ids = new Map(Object.entries(TOPICS).map(([name, n]) => [name, node.topic(name, n)]));
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-  node.good(node.broker.configureTopics([{ name: "table", changesOf }]));
+  node.good(node.broker.topicChanges.configure([{ name: "table", changesOf }]));
   node.good(node.broker.queues.set({ ...QUEUE, settings: { leaseMs: 3.6e6 }, from: "earliest" }));
   const { store } = startTiering(node, { localBytes: prng.chance(0.4) ? 6 << 15 : 1 << 30 });
   const producer = new SimTransactor(() => node, "p");
@@ -75,8 +75,8 @@ function history(seed: number) {
       node.good(node.broker.queues.settle({ ...QUEUE, settlements }));
       model.acks.push({ offset: job.offset, index: now() });
     } else if (choice < 98 && step < 300) {
-      const beforeOffset = node.broker.partition(ids.get("orders"), partition).nextOffset >> 1;
-      node.good(node.broker.deleteBefore({ topic: "orders", partition, beforeOffset }));
+      const beforeOffset = node.broker.records.range(ids.get("orders"), partition).nextOffset >> 1;
+      node.good(node.broker.deletions.deleteBefore({ topic: "orders", partition, beforeOffset }));
       model.floors.push({ partition, offset: beforeOffset, index: now() });
     }
     if (step === 250) node.broker.compact();
@@ -90,7 +90,7 @@ function history(seed: number) {
 
 function recordsOf(node: SimNode, topicId: number, partition: number): Map<number, string> {
   const found = new Map<number, string>();
-  const { startOffset, nextOffset } = node.broker.partition(topicId, partition);
+  const { startOffset, nextOffset } = node.broker.records.range(topicId, partition);
   for (let offset = startOffset; offset < nextOffset; ) {
     const before = offset;
     const request = { topicId, partition, offset, maxRecords: 1000, maxBytes: 1 << 20 };
@@ -102,7 +102,7 @@ function recordsOf(node: SimNode, topicId: number, partition: number): Map<numbe
         offset = slice.baseOffset + slice.count;
       }
     };
-    const batch = node.broker.read(request);
+    const batch = node.broker.records.read(request);
     if (batch instanceof Promise) node.wait(batch.then(take));
     else take(batch);
     expect(offset).toBeGreaterThan(before);
@@ -138,7 +138,7 @@ function expectModel(node: SimNode, { ids, model }, plan): void {
       const wanted = all.filter((one) => !isLost(one) && !isReplaced(one));
       expect([...found]).toEqual(wanted.map(({ offset, value }) => [offset, value]));
       const used = model.records.filter(isHere).map(({ offset }) => offset);
-      expect(node.broker.partition(topicId, partition).nextOffset).toBeGreaterThan(
+      expect(node.broker.records.range(topicId, partition).nextOffset).toBeGreaterThan(
         Math.max(...used),
       );
     }

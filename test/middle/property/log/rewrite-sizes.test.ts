@@ -76,7 +76,7 @@ test.each(CASES)(
     if (act === "sort") node = node.restarted({ limits: { ...limits, sorts: true } });
     else {
       if (act === ACTS[3]) node.disk.files.freeBytesLimit = log.counts.reserveBytes - 1;
-      pass(node).good(node.broker.deleteTopic(node.broker.topic("other")));
+      pass(node).good(node.broker.deletions.deleteTopic(node.broker.topic("other")));
       if (act === "erasure")
         log.purge.begin({ index: end - 1, hasKeys: true, sparedIndex: () => Infinity });
     }
@@ -118,7 +118,7 @@ test("compaction keeps a file compressed in which most chunks are small and do n
   // Nothing may compress the result afterwards.
   node = node.restarted({ limits: { ...limits, compressAgeMs: 3_600_000 } });
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-  node.good(node.broker.configureTopics([{ name: "documents", changesOf }]));
+  node.good(node.broker.topicChanges.configure([{ name: "documents", changesOf }]));
   node.broker.compact();
   node.until(() => node.replica.log.keys.probe.records > 0);
 

@@ -152,12 +152,12 @@ class Twins {
     const partition = this.#random.below(this.#partitions);
     const { node, topicId } = this.#plain;
     const beforeOffset = this.#random.below(
-      node.broker.partition(topicId, partition).nextOffset + 2,
+      node.broker.records.range(topicId, partition).nextOffset + 2,
     );
     const request = { topic: "t", partition, beforeOffset };
     await this.#both(
       "deletion",
-      (side) => side.node.good(side.node.broker.deleteBefore(request)).deletedCount,
+      (side) => side.node.good(side.node.broker.deletions.deleteBefore(request)).deletedCount,
     );
   }
 
@@ -205,7 +205,7 @@ class Twins {
       ranges = await this.#both(`retention by ${maxBytes > 0 ? "size" : "age"}`, (side) => {
         const { node } = side;
         const maxAgeMs = maxBytes > 0 ? 0 : Math.ceil(node.clock.wall - keptMs);
-        node.good(node.broker.collect({ maxAgeMs, maxBytes }));
+        node.good(node.broker.deletions.collect({ maxAgeMs, maxBytes }));
         return new Readers(side, this.#url).ranges();
       });
       expect(ranges).not.toEqual(before);

@@ -40,7 +40,7 @@ const untilNoneLeft = (node: SimNode): void =>
 function watched(node: SimNode, namespace: string, from: number): string[] {
   const seen: string[] = [];
   for (let next = from; next <= node.replica.appliedIndex; ) {
-    const { changes, nextIndex } = node.wait(node.broker.keyChanges(namespace, next));
+    const { changes, nextIndex } = node.wait(node.broker.keyChanges.read(namespace, next));
     expect(nextIndex).toBeGreaterThan(next);
     seen.push(...changes.map(({ key, cas }) => `${decodeText(key)} ${cas}`));
     next = nextIndex;
@@ -109,10 +109,10 @@ test("a node stores more than its own limit, says so, refuses growth and accepts
 
   const node = first.restarted({ brokerLimits: { bytesMax: 1500 } });
 
-  expect(node.broker.keyBudget.isOver).toBe(true);
+  expect(node.broker.keyValues.budget.isOver).toBe(true);
   expect(write(node, "n/c", "")).toBe("overloaded");
   expect(write(node, "n/a")).toBe(2);
-  expect(node.broker.keyBudget.isOver).toBe(false);
+  expect(node.broker.keyValues.budget.isOver).toBe(false);
 });
 
 test.each([1, 2, 3, 4, 5, 6])(

@@ -67,7 +67,7 @@ test("deleted holes are no lost jobs", () => {
   jobs.put("kept");
 
   const request = { topic: "jobs", partition: 0, beforeOffset: 6 };
-  expect(jobs.node.good(jobs.node.broker.deleteBefore(request)).deletedCount).toBe(1);
+  expect(jobs.node.good(jobs.node.broker.deletions.deleteBefore(request)).deletedCount).toBe(1);
   jobs.node.until(() => jobs.node.broker.replica.state.transactions.rangeCount === 0);
 
   expect(jobs.offsets()).toEqual([6]);
@@ -105,13 +105,13 @@ test.each([0, 2])(
     for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
     startTiering(node, {});
     runFor(node, 60_000);
-    expect(node.broker.localStart(topicId, 0)).toBe(10);
+    expect(node.broker.records.localStart(topicId, 0)).toBe(10);
 
     expect(jobs.status().ready).toBe(2);
     expect(jobs.offsets()).toEqual([0, 5]);
     runFor(node, 5000);
     expect(node.replica.state.transactions.rangeCount).toBe(Math.max(1, packedRangesKept));
-    expect(node.broker.recordCount(topicId, 0, 6)).toBe(0);
+    expect(node.broker.records.count(topicId, 0, 6)).toBe(0);
 
     node.good(queues.delete("jobs", "g"));
     node.good(queues.set({ ...QUEUE, settings: {}, from: "earliest" }));

@@ -104,7 +104,8 @@ describe("a work queue", () => {
     const options = { brokerLimits: { topicsMax: 2 } };
     const jobs = new Jobs({ deadLetter: "dead", attemptsMax: 1 }, 1, undefined, options);
     const { node } = jobs;
-    const remove = (name: string) => node.good(node.broker.deleteTopic(node.broker.topic(name)!));
+    const remove = (name: string) =>
+      node.good(node.broker.deletions.deleteTopic(node.broker.topic(name)!));
     const expire = () => {
       node.clock.pass(1001);
       expect(jobs.offsets()).toEqual([]);
@@ -220,7 +221,7 @@ describe("a work queue", () => {
     const [a] = jobs.lease(1);
     jobs.settle("retry", a?.lease);
     const request = { topic: "jobs", partition: 0, beforeOffset: 2 };
-    jobs.node.good(jobs.node.broker.deleteBefore(request));
+    jobs.node.good(jobs.node.broker.deletions.deleteBefore(request));
     expect(jobs.offsets()).toEqual([2, 3]);
     expect(jobs.status()).toMatchObject({ ready: 0, delayed: 0, lost: 2 });
   });
@@ -273,7 +274,7 @@ describe("a work queue", () => {
     expect(jobs.node.refusal(commitOne(broker, { ...QUEUE, partition: 0, offset: 0 }))).toBe(
       "wrong_group_mode",
     );
-    jobs.node.good(broker.deleteTopic(broker.topic("jobs")!));
+    jobs.node.good(broker.deletions.deleteTopic(broker.topic("jobs")!));
     const lease = { ...QUEUE, limit: 1, leaseMs: undefined, isWaiting: true };
     expect(jobs.node.refusal(broker.queues.lease(lease).leased)).toBe("topic_not_found");
     expect(jobs.node.replica.state.queues.size).toBe(0);

@@ -28,7 +28,7 @@ function sendBatch(node: SimNode, values: readonly string[], batchKey?: string) 
   } as const;
   const waiter = ++lastWaiter;
   const results: BatchResult[] = [];
-  const refusal = node.broker.produceBatch(waiter, batch, (all) => results.push(...all));
+  const refusal = node.broker.batches.produce(waiter, batch, (all) => results.push(...all));
   return { waiter, results, refusal };
 }
 
@@ -59,7 +59,7 @@ function useLastByte(node: SimNode): void {
 function holdUpEntry(node: SimNode): void {
   useReserve(node);
   node.disk.isStalled = true;
-  void node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1 });
+  void node.broker.deletions.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1 });
   runFor(node, 300);
   expect(node.replica.writes.pendingIndex).toBeGreaterThan(node.replica.appliedIndex);
 }
@@ -97,13 +97,13 @@ describe.each([
   test("the repeat of an idempotent Kafka batch gets its offset", () => {
     const { node } = new Jobs({}, 1, FREE_BYTES);
     node.produce(1, "before");
-    node.broker.produceEncoded(++lastWaiter, kafkaBatch(0));
+    node.broker.encoded.produce(++lastWaiter, kafkaBatch(0));
     node.outcome(lastWaiter);
     fill(node);
 
-    expect(node.broker.produceEncoded(++lastWaiter, kafkaBatch(0))).toBeUndefined();
+    expect(node.broker.encoded.produce(++lastWaiter, kafkaBatch(0))).toBeUndefined();
     expect(node.outcome(lastWaiter)).toMatchObject({ firstOffset: 1 });
-    expect(node.broker.produceEncoded(++lastWaiter, kafkaBatch(1))?.code).toBe("disk_full");
+    expect(node.broker.encoded.produce(++lastWaiter, kafkaBatch(1))?.code).toBe("disk_full");
   });
 });
 
@@ -142,7 +142,7 @@ test("a stored record of a batch gets its offset, although the topic would refus
   const [stored, other] = ["a".repeat(200), "b".repeat(200)];
   answerTo(node, [stored]);
   const changesOf = () => succeed(new Map([["max.message.bytes", "100"]]));
-  node.good(node.broker.configureTopics([{ name: "jobs", changesOf }]));
+  node.good(node.broker.topicChanges.configure([{ name: "jobs", changesOf }]));
 
   expect(answerTo(node, [stored, other])).toMatchObject([
     ...repeatsAt(0),

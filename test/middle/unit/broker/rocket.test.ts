@@ -97,7 +97,7 @@ test("offsets never decrease after crashes and restarts, whichever files the sta
       const options = { rocket: LIMITS, limits };
       node = prng.below(2) === 0 ? node.crashed(options) : node.restarted(options);
       for (const [partition, end] of ends.entries()) {
-        const { startOffset, nextOffset, bytes } = node.broker.partition(topic, partition);
+        const { startOffset, nextOffset, bytes } = node.broker.records.range(topic, partition);
         expect({ isEmpty: startOffset === nextOffset, bytes }).toEqual({ isEmpty: true, bytes: 0 });
         expect(nextOffset).toBeGreaterThanOrEqual(end);
         expect(nextOffset % BLOCK).toBe(0);
@@ -128,7 +128,7 @@ describe("the memory", () => {
     const value = new Uint8Array(10_000);
     for (let i = 0; i < 500; i++) node.produce(topic, value);
 
-    const { startOffset, nextOffset, bytes } = node.broker.partition(topic, 0);
+    const { startOffset, nextOffset, bytes } = node.broker.records.range(topic, 0);
     expect(nextOffset).toBe(500);
     expect(bytes).toBeLessThanOrEqual(LIMITS.partitionBytesMax);
     expect(bytes).toBeGreaterThan(LIMITS.partitionBytesMax - 11_000);
@@ -152,7 +152,9 @@ describe("the memory", () => {
     const node = rocketNode();
     const topic = rocketTopic(node, "t");
     for (let i = 0; i < 100; i++) node.produce(topic, new Uint8Array(10_000));
-    expect(node.good(node.broker.deleteTopic(node.broker.topic("t")!)).deletedRecords).toBe(100);
+    expect(
+      node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!)).deletedRecords,
+    ).toBe(100);
 
     const again = rocketTopic(node, "t");
     expect(again).not.toBe(topic);
@@ -186,8 +188,8 @@ describe("retention", () => {
 
     pass(node);
 
-    expect(node.broker.partition(bySize, 0).bytes).toBeLessThanOrEqual(5000);
-    expect(node.broker.partition(bySize, 0).startOffset).toBeGreaterThan(0);
+    expect(node.broker.records.range(bySize, 0).bytes).toBeLessThanOrEqual(5000);
+    expect(node.broker.records.range(bySize, 0).startOffset).toBeGreaterThan(0);
     expect(node.texts(byAge)).toEqual(["new"]);
   });
 
@@ -196,13 +198,13 @@ describe("retention", () => {
     const topic = rocketTopic(node, "t");
     for (const value of ["a", "b", "c"]) node.produce(topic, value);
     const before = (beforeOffset: number) =>
-      node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset });
+      node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset });
 
     expect(node.good(before(1))).toMatchObject({ deletedCount: 1 });
     expect(node.texts(topic)).toEqual(["b", "c"]);
     expect(node.good(before(1000))).toMatchObject({ deletedCount: 2 });
     node.produce(topic, "d");
-    expect(node.broker.partition(topic, 0)).toMatchObject({ startOffset: 3, nextOffset: 4 });
+    expect(node.broker.records.range(topic, 0)).toMatchObject({ startOffset: 3, nextOffset: 4 });
   });
 });
 
@@ -223,7 +225,7 @@ test("a waiting reader is notified of a new record, and of the deletion of the t
   node.broker.onRecords(topic, 0, 2, () => {
     woken += 1;
   });
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   node.until(() => woken === 2);
 });
 
@@ -238,7 +240,9 @@ test("a request that waits for offsets keeps its bytes when the caller reuses it
   for (const bytes of [request.body, request.key, request.headers]) bytes?.fill(0);
   node.outcome(1000);
 
-  expect(node.wait(readRecord((asked) => node.broker.read(asked), topic, 0, 0))).toMatchObject({
+  expect(
+    node.wait(readRecord((asked) => node.broker.records.read(asked), topic, 0, 0)),
+  ).toMatchObject({
     value: encodeText("first"),
     key: encodeText("key"),
     headers: { bytes: encodeHeaders([["name", "value"]]) },

@@ -127,7 +127,7 @@ test("a position in a deleted topic is not committed to a new topic of that name
   node.wait(transactions.init({ ...sender, producerId: -1 }, 60_000, 7));
   node.wait(transactions.open(sender));
   expect(node.wait(transactions.addPositions(sender, caller, [position])).ok).toBe(true);
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   node.topic("t");
 
   const ended = node.wait(transactions.end(sender, true, 8));

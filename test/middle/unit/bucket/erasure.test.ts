@@ -40,7 +40,7 @@ const packKeys = ({ objects }: SimBucket): string[] =>
   [...objects.keys()].filter((key) => parsePackKey(key) !== undefined).sort();
 
 const deleteBefore = (node: SimNode, beforeOffset: number) =>
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
 
 describe("the checkpoints of a quiet node", () => {
   test("lose deleted topics, records and keys, and keep the rest", () => {
@@ -58,7 +58,7 @@ describe("the checkpoints of a quiet node", () => {
     runFor(node, 14_000);
     expect(new Set(textOf(store).match(/secret [a-z]{2} a [a-z]{3}|secret lease/g)).size).toBe(5);
 
-    node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
+    node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
     deleteBefore(node, 1);
     node.transactKeys(["deleted"], ["changed", "live value"]);
     runFor(node, BOUND_MS);
@@ -164,9 +164,9 @@ describe("a pack that is partly alive", () => {
     const place = { bucket: store.direct, zstd: SIM_ZSTD, clusterId: node.replica.self.clusterId };
     expect(node.wait(verifyBucket(place, node.wait(contentsOf(place)))).problems).toEqual([]);
     expect(node.wait(findMissingPacks(store.direct, packsOf(node.replica.state))).count).toBe(0);
-    const { bytes } = node.broker.partition(topic, 0);
+    const { bytes } = node.broker.records.range(topic, 0);
     deleteBefore(node, 101);
-    expect(node.broker.partition(topic, 0).bytes).toBe((bytes / 200) * 199);
+    expect(node.broker.records.range(topic, 0).bytes).toBe((bytes / 200) * 199);
   });
 
   test("is rewritten once in a period while deletions walk through it", () => {
@@ -262,7 +262,9 @@ test("a round uploads no pack of a topic that was deleted after its records were
   const { store, status } = startTiering(node, {}, { packsAtOnce: 1 });
   // The first upload has begun, and the second waits for it.
   node.until(() => status.roundBytes > 0);
-  const deletions = ["b", "a"].map((name) => node.broker.deleteTopic(node.broker.topic(name)!));
+  const deletions = ["b", "a"].map((name) =>
+    node.broker.deletions.deleteTopic(node.broker.topic(name)!),
+  );
   for (const deletion of deletions) node.good(deletion);
   runFor(node, 2000);
 

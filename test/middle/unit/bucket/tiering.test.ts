@@ -42,12 +42,18 @@ const localBytes = (node: SimNode): number =>
 
 const retain = (node: SimNode, topic: string, limits: { ttlMs?: number; maxBytes?: number }) =>
   node.good(
-    node.broker.setRetention({ topic, partition: undefined, ttlMs: 0, maxBytes: 0, ...limits }),
+    node.broker.controls.setRetention({
+      topic,
+      partition: undefined,
+      ttlMs: 0,
+      maxBytes: 0,
+      ...limits,
+    }),
   );
 
 const setPolicy = (node: SimNode, name: string, policy: string) => {
   const changesOf = () => succeed(new Map([["cleanup.policy", policy]]));
-  return node.good(node.broker.configureTopics([{ name, changesOf }]))[0];
+  return node.good(node.broker.topicChanges.configure([{ name, changesOf }]))[0];
 };
 
 describe("rounds", () => {
@@ -134,7 +140,7 @@ describe("rounds", () => {
     const topic = node.topic("t");
     node.outcome(["a", "b", "c"].map((value) => node.send(topic, value)).at(-1) ?? 0);
     const [values = []] = fill(node, topic, 300);
-    node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 }));
+    node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 }));
     startTiering(node, {});
     runFor(node, 2000);
 
@@ -153,16 +159,16 @@ describe("deleting packed records", () => {
       const beganMs = node.clock.wall;
       fill(node, topic, 600, 2);
       return Array.from({ length: 36 }, (_, step) => {
-        const { startOffset, bytes } = node.broker.partition(topic, 0);
+        const { startOffset, bytes } = node.broker.records.range(topic, 0);
         const beforeOffset = startOffset + prng.below(30);
         const maxBytes = Math.max(1, bytes - prng.below(15_000));
         const maxAgeMs = node.broker.now() - beganMs - (17 * step + 0.5) * BATCH_MS;
         const deleted =
           step % 3 === 0 &&
-          node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
-        if (step % 3 === 1) node.good(node.broker.collect({ maxAgeMs: 0, maxBytes }));
-        if (step % 3 === 2) node.good(node.broker.collect({ maxAgeMs, maxBytes: 0 }));
-        return [deleted, node.broker.partition(topic, 0), node.broker.partition(topic, 1)];
+          node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
+        if (step % 3 === 1) node.good(node.broker.deletions.collect({ maxAgeMs: 0, maxBytes }));
+        if (step % 3 === 2) node.good(node.broker.deletions.collect({ maxAgeMs, maxBytes: 0 }));
+        return [deleted, node.broker.records.range(topic, 0), node.broker.records.range(topic, 1)];
       });
     };
 
@@ -179,7 +185,7 @@ describe("deleting packed records", () => {
     retain(node, "t", { maxBytes: 100_000 });
     runFor(node, 8000);
 
-    const { startOffset, bytes } = node.broker.partition(topic, 0);
+    const { startOffset, bytes } = node.broker.records.range(topic, 0);
     expect(bytes).toBeWithin(98_000, 100_001);
     expect(packs.firstKept(topic)).toBeWithin(1, packs.nextNumber(topic));
     expect(packs.seriesOf(topic)[0]?.first).toBe(packs.firstKept(topic));
@@ -207,16 +213,16 @@ describe("deleting packed records", () => {
     retain(node, "hot", { ttlMs: 1 });
     runFor(node, 3000);
 
-    const starts = [cold, expired, hot].map((id) => node.broker.partition(id, 0).startOffset);
+    const starts = [cold, expired, hot].map((id) => node.broker.records.range(id, 0).startOffset);
     expect(starts).toEqual([0, values.length, 1]);
     const request = { topic: "cold", partition: 0, beforeOffset: 5 };
-    expect(node.refusal(node.broker.deleteBefore(request))).toBe("bucket_unavailable");
+    expect(node.refusal(node.broker.deletions.deleteBefore(request))).toBe("bucket_unavailable");
     const limits = { maxAgeMs: 0, maxBytes: 100_000 };
-    expect(node.refusal(node.broker.collect(limits))).toBe("bucket_unavailable");
+    expect(node.refusal(node.broker.deletions.collect(limits))).toBe("bucket_unavailable");
 
     store.downUntilMs = 0;
     runFor(node, 62_000);
-    expect(node.broker.partition(cold, 0).bytes).toBeLessThanOrEqual(100_000);
+    expect(node.broker.records.range(cold, 0).bytes).toBeLessThanOrEqual(100_000);
   });
 
   test("keeps the records if the rule is loosened during the search", () => {
@@ -231,7 +237,7 @@ describe("deleting packed records", () => {
     retain(node, "t", {});
     runFor(node, 30_000);
 
-    expect(node.broker.partition(topic, 0).startOffset).toBe(0);
+    expect(node.broker.records.range(topic, 0).startOffset).toBe(0);
   });
 });
 
@@ -240,7 +246,7 @@ test("the files of a log tell which records are only in the bucket", () => {
   startTiering(node, {});
   const topicId = node.topic("t");
   const [values = []] = fill(node, topicId, 300);
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 7 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 7 }));
   node.rest();
   const endOffset = packedEnd(node, topicId);
   const packed = [{ topicId, topic: "t", partition: 0, offset: 7, endOffset }];
@@ -268,7 +274,7 @@ test("a repair takes packed records neither for lost nor for deleted", () => {
 
   expect(plan).toMatchObject({ lost: [], cutIndex: null });
   expect(plan.problems).toEqual([`${name} is missing or damaged`]);
-  expect(repaired.broker.partition(topic, 0)).toEqual(node.broker.partition(topic, 0));
+  expect(repaired.broker.records.range(topic, 0)).toEqual(node.broker.records.range(topic, 0));
   expect(packedEnd(repaired, topic)).toBe(packedEnd(node, topic));
 
   repaired.rest();
@@ -287,8 +293,8 @@ test("a deletion of packed records spares a topic that is created again while th
   const bytesBelow = packs.bytesBelow.bind(packs);
   const read = Promise.withResolvers<void>();
   packs.bytesBelow = (...place) => read.promise.then(() => bytesBelow(...place));
-  const deleted = node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 });
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  const deleted = node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 });
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   const topic = node.topic("t");
   for (const text of ["a", "b", "c"]) node.produce(topic, text);
 

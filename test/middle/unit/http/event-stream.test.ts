@@ -2,13 +2,12 @@
 
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/base/config/mod.ts";
-import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
 import { type HttpNode, startHttpNode } from "../../../support/sim/http-node.ts";
 
 test("a node that is not ready tells EventSource to try again, and other clients 503", async () => {
   const node = await startHttpNode({ RF_BEARER_TOKENS: "dev" });
-  node.serving.broker = WAITING_BROKER;
+  node.serving.liveBroker = undefined;
   for (const path of ["/broker/tail/t/0", "/kv/n?watch=1"]) {
     const headers = { authorization: "Bearer dev", "last-event-id": "7" };
     expect((await fetch(node.url + path, { headers })).status).toBe(503);
@@ -25,11 +24,15 @@ test("a node that is not ready tells EventSource to try again, and other clients
 });
 
 /** Replaces the node's broker before a stream builds its next chunk, as a re-sync does. */
-function replaceBroker({ serving }: HttpNode, atChunk: number, next: () => typeof serving.broker) {
+function replaceBroker(
+  { serving }: HttpNode,
+  atChunk: number,
+  next: () => typeof serving.liveBroker,
+) {
   let chunks = 0;
   serving.replyMemory.waitForHeadroom = () => {
     chunks += 1;
-    if (chunks === atChunk) serving.broker = next();
+    if (chunks === atChunk) serving.liveBroker = next();
     return undefined;
   };
 }
@@ -53,7 +56,7 @@ test.each(["is opening", "has opened"])(
     const path = "/broker/topics/t/produce-ndjson?partition=0";
     await (await ContractClient.connect(node.url)).post(path, "1\n2\n");
     await (await ContractClient.connect(synced.url)).post(path, "1\n2\n3\n");
-    replaceBroker(node, 1, () => (phase === "is opening" ? WAITING_BROKER : synced.broker));
+    replaceBroker(node, 1, () => (phase === "is opening" ? undefined : synced.broker));
 
     const text = await eventsOf(node, "/broker/tail/t/0?offset=1");
 
@@ -71,7 +74,7 @@ test("a watch does not call its keys complete when a re-sync interrupts their li
   }));
   await client.post("/broker/txn", JSON.stringify({ kv }));
   await client.post("/kv/n/last", "v");
-  replaceBroker(node, 2, () => WAITING_BROKER);
+  replaceBroker(node, 2, () => undefined);
 
   const text = await eventsOf(node, "/kv/n?watch=1&from=start");
 

@@ -1,7 +1,6 @@
 // Reads take several turns. Between two of them, a re-sync can replace the broker, and records or their topic can be deleted.
 
 import { expect, test } from "bun:test";
-import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
 import { HOOKS } from "../../../support/hooks.ts";
 import { type HttpNode, startHttpNode } from "../../../support/sim/http-node.ts";
@@ -38,11 +37,11 @@ function beforeTurn({ serving: { reading } }: Scene, turn: number, change: () =>
 }
 
 const resync = ({ serving }: Scene): void => {
-  serving.broker = WAITING_BROKER;
+  serving.liveBroker = undefined;
 };
 
 const recreate = ({ broker, fill }: Scene): Promise<void> =>
-  broker.deleteTopic(broker.topic("t")!).then(() => fill("t"));
+  broker.deletions.deleteTopic(broker.topic("t")!).then(() => fill("t"));
 
 const COUNT = "select count(*) from t";
 
@@ -50,7 +49,7 @@ test("a statement does not count a part if its topic is deleted before the last 
   await using scene = await startScene();
   await scene.broker.createTopic({ name: "one", partitions: 1 });
   await scene.client.produce("one", "1");
-  beforeTurn(scene, 1, () => scene.broker.deleteTopic(scene.broker.topic("one")!));
+  beforeTurn(scene, 1, () => scene.broker.deletions.deleteTopic(scene.broker.topic("one")!));
 
   const { json } = await scene.client.post("/broker/sql", "select count(*) from one");
 
@@ -72,13 +71,16 @@ test("a statement does not miss its topic if a re-sync begins before it names it
 test("a statement reads on behind records that are deleted while it waits for them", async () => {
   await using scene = await startScene();
   const { broker, client } = scene;
-  const { readSet } = broker;
+  const { readSet } = broker.records;
   // A read from the disk or the bucket finds nothing if its first record is gone by then.
-  broker.readSet = async (requests) => {
-    broker.readSet = readSet;
+  broker.records.readSet = async (requests) => {
+    broker.records.readSet = readSet;
     const { topicId, partition } = requests[0]!;
-    await broker.deleteBefore({ topic: "t", partition, beforeOffset: 1 });
-    return { batches: [{ slices: [], ...broker.partition(topicId, partition) }], passedBytes: 0 };
+    await broker.deletions.deleteBefore({ topic: "t", partition, beforeOffset: 1 });
+    return {
+      batches: [{ slices: [], ...broker.records.range(topicId, partition) }],
+      passedBytes: 0,
+    };
   };
 
   const { json } = await client.post("/broker/sql", `${COUNT} where "offset" >= 1`);
@@ -104,7 +106,7 @@ test("a statement on a node that lags behind its offsets does not send its clien
 test("the list of all groups leaves out a group whose topic is deleted meanwhile", async () => {
   await using scene = await startScene();
   await scene.fill("u");
-  beforeTurn(scene, 1, () => scene.broker.deleteTopic(scene.broker.topic("t")!));
+  beforeTurn(scene, 1, () => scene.broker.deletions.deleteTopic(scene.broker.topic("t")!));
 
   const { groups } = (await scene.client.get("/broker/groups")).json;
 

@@ -19,7 +19,7 @@ test("offsets that were found in a deleted topic do not move a group of a new to
     const search = findTime(...wanted);
     const step = search.step.bind(search);
     let replaced: Promise<void> | undefined;
-    const replace = () => (replaced = broker.deleteTopic(broker.topic("t")!).then(fill));
+    const replace = () => (replaced = broker.deletions.deleteTopic(broker.topic("t")!).then(fill));
     return Object.assign(search, { step: () => (replaced === undefined ? replace() : step()) });
   };
 

@@ -209,7 +209,7 @@ test("an internal error is logged with its details, and the reply contains none 
   };
   server.broker.produce = broken;
   server.broker.committedOffset = broken;
-  server.broker.commit = () => Promise.reject(new Error("secret of the inside"));
+  server.broker.groupChanges.commit = () => Promise.reject(new Error("secret of the inside"));
   const commit = { topic, group: "g", partition: 0, offset: 0 };
 
   const produced = await client.refused(
@@ -220,7 +220,7 @@ test("an internal error is logged with its details, and the reply contains none 
     client.get(`/broker/consume/${topic}/g/0`),
     "internal_error",
   );
-  server.broker.partition = () => ({ startOffset: 0, nextOffset: 1, bytes: 0 });
+  server.broker.records.range = () => ({ startOffset: 0, nextOffset: 1, bytes: 0 });
   const committed = await client.refused(client.post("/broker/commit", commit), "internal_error");
 
   expect(JSON.stringify([produced, consumed, committed])).not.toContain("secret");

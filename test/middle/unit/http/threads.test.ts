@@ -85,7 +85,7 @@ test("the threads start when several writes wait, and no write is refused or los
   node.disk.isStalled = false;
   await Promise.all(clients);
 
-  expect(node.broker.partition(1, 0).nextOffset).toBe(sent);
+  expect(node.broker.records.range(1, 0).nextOffset).toBe(sent);
   // A streamed reply that was opened before the node started its HTTP threads must continue.
   const last = `id: ${sent - 1}\n`;
   let seen = "";
@@ -348,7 +348,7 @@ test.each([
     });
     await post(`${leader.url}/broker/topics/t/produce?partition=0`, "x");
     await post(`${node.url}/broker/topics`, '{"name":"t"}');
-    node.broker.commit = () => {
+    node.broker.groupChanges.commit = () => {
       follow(node, leader.url);
       return Promise.resolve(
         fail(refuse("redirect_to_leader", undefined, { leader_url: leader.url })),

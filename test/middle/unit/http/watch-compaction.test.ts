@@ -50,15 +50,15 @@ test.each([
     const { broker, replica } = node;
     const topic = node.topic("t");
     node.transactKeys(["k", "old"]);
-    const { nextIndex } = node.wait(broker.keyChanges("n", replica.appliedIndex + 1));
+    const { nextIndex } = node.wait(broker.keyChanges.read("n", replica.appliedIndex + 1));
     node.transactKeys(...steps);
     for (let i = 0; i < 20; i++) node.produce(topic, "x".repeat(10_000));
-    node.good(broker.deleteTopic(broker.topic("t")!));
+    node.good(broker.deletions.deleteTopic(broker.topic("t")!));
     broker.compact();
 
     runFor(node, 15_000);
     expect([...replica.log.holds.all()]).toMatchObject([{ holder: "watch" }]);
-    const { changes } = node.wait(broker.keyChanges("n", nextIndex));
+    const { changes } = node.wait(broker.keyChanges.read("n", nextIndex));
     expect(changes.map(({ kind }) => kind)).toEqual([...kinds]);
 
     runFor(node, 45_000);

@@ -24,8 +24,8 @@ async function reader(version: number) {
   let cached = 0;
   const spies = [
     spyOn(PinnedTopic.prototype, "isCold").mockImplementation((_, offset) => offset < END),
-    spyOn(node.broker, "partition").mockReturnValue(ends),
-    spyOn(node.broker, "writtenOffset").mockReturnValue(END),
+    spyOn(node.broker.records, "range").mockReturnValue(ends),
+    spyOn(node.broker.records, "writtenOffset").mockReturnValue(END),
     spyOn(PinnedTopic.prototype, "recordCount").mockImplementation((_, offset) => END - offset),
     spyOn(PinnedTopic.prototype, "read").mockImplementation(({ offset }) =>
       Math.floor(offset / BLOCK) === cached
@@ -41,7 +41,7 @@ async function reader(version: number) {
     keep: () => false,
     rest: () => seen.waits++,
   };
-  http.serving.broker = node.broker;
+  http.serving.liveBroker = node.broker;
   return {
     seen,
     load: (block: number) => (cached = block),

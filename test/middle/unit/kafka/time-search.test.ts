@@ -27,7 +27,7 @@ function produceEncoded(node: SimNode, topicId: number, waiter: number, eventMs:
     body: body.subarray(0, end),
     count: 1,
   };
-  expect(node.broker.produceEncoded(waiter, batch)).toBeUndefined();
+  expect(node.broker.encoded.produce(waiter, batch)).toBeUndefined();
   node.outcome(waiter);
 }
 
@@ -35,12 +35,12 @@ function produceEncoded(node: SimNode, topicId: number, waiter: number, eventMs:
 async function search(node: SimNode, timeMs: number, readsMax = Infinity) {
   await using http = await startHttpNode();
   const { broker } = node;
-  http.serving.broker = broker;
+  http.serving.liveBroker = broker;
   const turns = setInterval(() => node.rest(), 1);
-  const read = broker.readSet;
+  const read = broker.records.readSet;
   const client = new AbortController();
   let [asked, reads] = [0, 0];
-  broker.readSet = (requests, limits) => {
+  broker.records.readSet = (requests, limits) => {
     asked += requests[0]!.maxRecords;
     if (++reads >= readsMax) client.abort();
     return read.call(broker, requests, limits);
@@ -53,7 +53,7 @@ async function search(node: SimNode, timeMs: number, readsMax = Infinity) {
     return { reply, asked };
   } finally {
     clearInterval(turns);
-    broker.readSet = read;
+    broker.records.readSet = read;
   }
 }
 
@@ -88,7 +88,9 @@ test.each([1, 2, 3])(
       produceEncoded(node, topicId, 2 ** 20 + i, eventMs);
     }
     const start = prng.below(200);
-    node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: start }));
+    node.good(
+      node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: start }),
+    );
 
     await expectCheapSearches(node, prng, times, start);
   },

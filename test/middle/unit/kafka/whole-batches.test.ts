@@ -288,10 +288,10 @@ test("a stored batch that does not open is damage for readers and tools, and can
   await side.send(0, encodeBatch(EVENTS));
   side.commit();
   const body = unreadableBatch(Array(10).fill(noise(20)));
-  node.broker.produceEncoded(1, { ...emptyEncodedBatch(), topicId, count: 10, body });
+  node.broker.encoded.produce(1, { ...emptyEncodedBatch(), topicId, count: 10, body });
   node.outcome(1);
   const read = async (offset: number) =>
-    node.broker.read({ topicId, partition: 0, offset, maxRecords: 99, maxBytes: MIB });
+    node.broker.records.read({ topicId, partition: 0, offset, maxRecords: 99, maxBytes: MIB });
 
   expect((await read(0)).slices).toMatchObject([{ baseOffset: 0, count: 10 }]);
   const error = await read(12).catch((thrown: unknown) => thrown);
@@ -307,5 +307,5 @@ test("a stored batch that does not open is damage for readers and tools, and can
 
   for (const beforeOffset of [15, 20])
     node.good(node.broker.controls.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
-  expect(node.broker.partition(topicId, 0)).toMatchObject({ startOffset: 20, bytes: 0 });
+  expect(node.broker.records.range(topicId, 0)).toMatchObject({ startOffset: 20, bytes: 0 });
 });

@@ -48,7 +48,7 @@ test("only a committed record replaces another, and compaction removes aborted o
   const node = SimNode.ready(simDisk(), OPTIONS);
   const topic = node.topic("t");
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-  node.good(node.broker.configureTopics([{ name: "t", changesOf }]));
+  node.good(node.broker.topicChanges.configure([{ name: "t", changesOf }]));
   const producer = new SimTransactor(() => node, "p");
   for (const key of ["a", "b", "c"]) node.produce(topic, `old ${key}`, { key });
   producer.write(topic, 0, [["a", "was aborted"]]);
@@ -247,7 +247,7 @@ test.each([
   // The files stay as they are: most of their bytes belong to a topic that was compacted, and so is never packed.
   for (const policy of ["compact", "delete"]) {
     const changesOf = () => succeed(new Map([["cleanup.policy", policy]]));
-    node.good(node.broker.configureTopics([{ name: "local", changesOf }]));
+    node.good(node.broker.topicChanges.configure([{ name: "local", changesOf }]));
   }
   const fillSegment = () => {
     const { segments } = node.replica.log;
@@ -329,7 +329,7 @@ test.each(["restore", "repair"])("after a %s no file counts as clean of aborted 
   const node = SimNode.ready(simDisk(1, { writesOnce: false }), OPTIONS);
   const topic = node.topic("t");
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-  node.good(node.broker.configureTopics([{ name: "t", changesOf }]));
+  node.good(node.broker.topicChanges.configure([{ name: "t", changesOf }]));
   const producer = new SimTransactor(() => node, "p");
   for (let i = 0; i < 70; i++) {
     producer.write(topic, 0, [["k", "was aborted"]]);
@@ -413,5 +413,5 @@ test("a transaction that has lost a record to a hole cannot commit the rest", ()
   expect(plan).toMatchObject({ cutIndex: null, abortedTransactions: 1 });
   expect(() => producer.end(true)).toThrow("producerFenced");
   node.until(() => node.replica.state.transactions.openCount === 0);
-  expect(node.broker.recordCount(topic, 0, 0, 2)).toBe(0);
+  expect(node.broker.records.count(topic, 0, 0, 2)).toBe(0);
 });

@@ -41,7 +41,7 @@ class Shelf {
 
   /** Takes a backup of a node. An incremental backup omits the files in `held`, which earlier backups contain. */
   take(node: SimNode, held?: EarlierFiles): { backup: StoredBackup; held: EarlierFiles } {
-    const begun = node.broker.backup({ held });
+    const begun = node.broker.backups.open({ held });
     if (!begun.ok) throw new Error(`Refused: ${begun.error.code}`);
     const stream = begun.value;
     const pieces: Uint8Array[] = [];
@@ -79,10 +79,10 @@ test("a chain of backups restores the state and records of the last one, even if
     for (let round = 0; round < 6; round++) {
       for (let i = prng.below(60); i > 0; i--)
         node.produce(topics[prng.below(2)] as number, new Uint8Array(1 + prng.below(9000)));
-      const end = node.broker.partition(topics[0] as number, 0).nextOffset;
+      const end = node.broker.records.range(topics[0] as number, 0).nextOffset;
       const beforeOffset = prng.below(end + 1);
       if (prng.below(2) === 0)
-        node.good(node.broker.deleteBefore({ topic: "a", partition: 0, beforeOffset }));
+        node.good(node.broker.deletions.deleteBefore({ topic: "a", partition: 0, beforeOffset }));
       if (prng.below(3) > 0) node.rest();
       if (prng.below(3) === 0) node.broker.compact();
       if (prng.below(3) === 0) node.rest();

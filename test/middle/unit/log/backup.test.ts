@@ -35,7 +35,7 @@ function drain(node: SimNode, stream: BackupStream, between: () => void = () => 
 }
 
 const begin = (node: SimNode): BackupStream => {
-  const backup = node.broker.backup();
+  const backup = node.broker.backups.open();
   if (!backup.ok) throw new Error(`Refused: ${backup.error.code}`);
   return backup.value;
 };
@@ -73,10 +73,10 @@ function busyNode(records = 40): { node: SimNode; topic: number } {
     node.produce(topic, `${i}`.padEnd(6000, "x"), { partition: i % 2, idempotencyKey: `k${i}` });
     node.good(commitOne(node.broker, { topic: "t", group: `g${i % 3}`, partition: 0, offset: 0 }));
   }
-  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
   node.good(node.broker.createTopic({ name: "t", partitions: 3 }));
   node.produce(topic, "in a partition that was added", { partition: 2 });
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 1, beforeOffset: 3 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 1, beforeOffset: 3 }));
   return { node, topic };
 }
 
@@ -106,10 +106,10 @@ describe("a restored directory", () => {
     // After a restore, the offsets of an in-memory ("rocket") topic continue after those that the original node had reserved.
     const rocket = other.broker.topic("r")?.id ?? 0;
     expect(other.produce(rocket, "later")).toBe(65_536);
-    const end = other.broker.partition(topic, 0).nextOffset;
+    const end = other.broker.records.range(topic, 0).nextOffset;
     expect(other.produce(topic, "more")).toBe(end);
     const crashed = other.crashed(OPTIONS);
-    expect(crashed.broker.partition(topic, 0).nextOffset).toBe(end + 1);
+    expect(crashed.broker.records.range(topic, 0).nextOffset).toBe(end + 1);
   });
 
   test("of a log without full segments is also complete", () => {
@@ -244,7 +244,7 @@ describe("a node", () => {
   test("allows two backups at the same time, and frees the files of those that end", () => {
     const { node } = busyNode();
     const streams = [begin(node), begin(node)];
-    const third = node.broker.backup();
+    const third = node.broker.backups.open();
     expect(third.ok ? "taken" : third.error.code).toBe("overloaded");
 
     streams[0]?.close();

@@ -39,7 +39,7 @@ function pass(node: SimNode, times = 20): SimNode {
 function waste(node: SimNode): void {
   const topic = node.topic("flow");
   for (let i = 0; i < 16; i++) node.produce(topic, new Uint8Array(8000));
-  node.good(node.broker.deleteTopic(node.broker.topic("flow")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("flow")!));
 }
 
 /** A node whose topic `kept` is only in the base. */

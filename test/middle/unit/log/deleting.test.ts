@@ -88,7 +88,7 @@ test("deleting a topic ends disk_full without a free byte, each time", () => {
     for (let i = 0; i < 150; i++) node.produce(id, VALUE);
     pass(node).disk.files.freeBytesLimit = 0;
     expect(pass(node).refusedProduce(kept, "one")).toBe("disk_full");
-    node.good(node.broker.deleteTopic({ name: "big", id }));
+    node.good(node.broker.deletions.deleteTopic({ name: "big", id }));
     expect(pass(node, 10_000).produce(kept, "one")).toBe(offset);
   }
 });

@@ -63,9 +63,11 @@ function written(seed: number): { readonly node: SimNode; readonly ends: readonl
     ends[partition] = offset + 1;
     if (i % 2 === 0 && i < 30) node.produce(gone, "gone".padEnd(9000, "."));
     if (i % 9 === 0) node.transactKeys([`key ${i % 4}`, `value ${i}`]);
-    if (i === 30) node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
+    if (i === 30) node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
     if (i === 30 && (ends[0] ?? 0) > 3)
-      node.good(node.broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 3 }));
+      node.good(
+        node.broker.deletions.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 3 }),
+      );
     if (i === 35) node.topic("gone");
     if (i % 20 === 19) node.rest();
   }
@@ -196,7 +198,7 @@ test("after a repair, the node serves all records up to the cut but the reported
       const next = node.restarted(SMALL);
       const expected = new Set<string>();
       for (const [partition, end] of ends.entries()) {
-        const { startOffset, nextOffset } = next.broker.partition(KEPT, partition);
+        const { startOffset, nextOffset } = next.broker.records.range(KEPT, partition);
         if (cutIndex === null) expect(nextOffset).toBe(end);
         expect(nextOffset - skippedOffsets).toBeWithin(0, end + 1);
         for (let at = startOffset; at < nextOffset - skippedOffsets; at++)
@@ -247,7 +249,7 @@ test.each(
   for (let i = 0; i < 40; i++) node.produce(KEPT, "more".padEnd(2000, "."));
   node.rest();
   const { openFrom, segments, archives, open } = readManifest(node.disk.files);
-  const { nextOffset } = node.broker.partition(KEPT, 0);
+  const { nextOffset } = node.broker.records.range(KEPT, 0);
   hurt(node.disk.files);
   settle(node.disk.files);
   const copyOf = (files = node.disk.files) => files.copy(Number.POSITIVE_INFINITY);
@@ -257,7 +259,7 @@ test.each(
     const { lost, cutIndex, lostEntries, skippedOffsets } = repairOf(files);
     return { lost, cutIndex, lostEntries, skippedOffsets };
   };
-  const shownBy = (one: SimNode) => [one.broker.partition(KEPT, 0), readable(one)];
+  const shownBy = (one: SimNode) => [one.broker.records.range(KEPT, 0), readable(one)];
   const loss = lossIn(node.disk.files);
   expect(loss.lost.length + loss.skippedOffsets).toBeGreaterThan(0);
   const used = new Set([...[...segments, ...archives].map(({ sequence }) => sequence), open[0]]);
@@ -416,7 +418,7 @@ test("damage to the write for which files were removed is no torn write, even if
   node.rest();
   const { counter, state } = readPromises(files);
   node.replica.writes.appendIdleFrame = () => undefined;
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 25 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 25 }));
   node.until(() => readManifest(files).reclaimedAt === node.replica.appliedIndex);
   node.rest();
   writeState(files, counter, state);
@@ -480,7 +482,7 @@ test("a queue counts its held and its unseen lost jobs at once, and never the sk
   expect(status()).toMatchObject({ lost: count, leased: firstOffset });
   const beforeOffset = node.produce(1, "new");
   expect(beforeOffset).toBe(JOB_COUNT + SKIPPED);
-  node.good(node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "jobs", partition: 0, beforeOffset }));
   expect(lease(100).map(({ offset }) => offset)).toEqual([beforeOffset]);
   // Each job counts once. A worker may still finish the deleted ones that it holds.
   runFor(node, 5000);
@@ -489,16 +491,16 @@ test("a queue counts its held and its unseen lost jobs at once, and never the sk
 
 test("the size of a partition, and retention by size, leave out what is lost", () => {
   let node = withJobs();
-  const jobBytes = node.broker.partition(1, 0).bytes / JOB_COUNT;
+  const jobBytes = node.broker.records.range(1, 0).bytes / JOB_COUNT;
   loseRecords(node.disk.files);
   plan(node).apply();
   node = node.restarted(JOBS);
   const left = node.texts(1);
   /** The size in jobs. A hole takes a few bytes. */
-  const size = () => node.broker.partition(1, 0).bytes / jobBytes;
+  const size = () => node.broker.records.range(1, 0).bytes / jobBytes;
   const keep = (jobs: number) => {
     const rule = { ttlMs: 0, maxBytes: jobs * jobBytes + 100 };
-    node.good(node.broker.setRetention({ topic: "jobs", partition: undefined, ...rule }));
+    node.good(node.broker.controls.setRetention({ topic: "jobs", partition: undefined, ...rule }));
     node.broker.retentionPass.start();
     runFor(node, 5000);
   };

@@ -65,7 +65,7 @@ test("a read that has found a record ends at its budget, and the next one contin
   const node = before.restarted({ limits });
   const request = { topicId: quiet, partition: 0, offset: 0, maxRecords: 100, maxBytes: 1 << 20 };
 
-  expect(node.wait(node.broker.read(request)).slices).toHaveLength(3);
+  expect(node.wait(node.broker.records.read(request)).slices).toHaveLength(3);
   expect(node.texts(quiet, 0)).toHaveLength(RECORDS / 2);
 });
 
@@ -74,7 +74,7 @@ test("only a few of many reads hold buffers at once", () => {
   const topicId = node.broker.topic("busy")?.id ?? 0;
 
   const reads = Array.from({ length: RECORDS }, (_, offset) =>
-    node.broker.read({ topicId, partition: 0, offset, maxRecords: 1, maxBytes: 1 }),
+    node.broker.records.read({ topicId, partition: 0, offset, maxRecords: 1, maxBytes: 1 }),
   );
 
   for (const { slices } of node.wait(Promise.all(reads))) expect(slices).toHaveLength(1);
@@ -92,7 +92,7 @@ test("a watch does not read the log between two changes of its namespace", () =>
 
   const pages: number[] = [];
   for (let index = from; index <= node.replica.appliedIndex; ) {
-    const { changes, nextIndex } = node.wait(node.broker.keyChanges("n", index));
+    const { changes, nextIndex } = node.wait(node.broker.keyChanges.read("n", index));
     pages.push(changes.length);
     index = nextIndex;
   }

@@ -83,7 +83,7 @@ test.each([
     node.produce(i % 5 < deleted ? clicks : topicId, event(i));
   }
   expect(node.refusedProduce(topicId, "one")).toBe("disk_full");
-  node.good(node.broker.deleteTopic({ name: "clicks", id: clicks }));
+  node.good(node.broker.deletions.deleteTopic({ name: "clicks", id: clicks }));
   pass(node, 10_000);
   expect(node.texts(topicId)).toEqual(kept);
   expect(node.produce(topicId, "one")).toBe(kept.length);
@@ -175,7 +175,7 @@ test("a full disk frees the few deleted records that did not shrink, among many 
     node.produce(topicId, "x".repeat(120_000));
     node.produce(noise, event(i).slice(0, 400));
   }
-  node.good(pass(node).broker.deleteTopic({ name: "noise", id: noise }));
+  node.good(pass(node).broker.deletions.deleteTopic({ name: "noise", id: noise }));
   node.disk.files.freeBytesLimit = pass(node).replica.log.counts.reserveBytes - 10_000;
   expect(pass(node).replica.log.counts.archives).toBe(5);
 });

@@ -92,7 +92,7 @@ const compressedBytes = ({ disk: { files } }: SimNode): number =>
 test("deleting the topic that made a sort too large frees its space", () => {
   const node = mixed(SORTING, 10_000);
   const before = compressedBytes(node);
-  node.good(node.broker.deleteTopic(node.broker.topic("inbox")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("inbox")!));
   expect(compressedBytes(pass(node))).toBeWithin(1, before / 4);
 });
 
@@ -112,9 +112,9 @@ test("retention and a search by time read little of each partition in an archive
 
     files.diskBytes = 0;
     const startMs = node.clock.wall;
-    node.good(node.broker.collect({ maxAgeMs: startMs - timeMs + 500, maxBytes: 0 }));
+    node.good(node.broker.deletions.collect({ maxAgeMs: startMs - timeMs + 500, maxBytes: 0 }));
     for (const partition of ALL)
-      expect(node.broker.partition(topicId, partition).startOffset).toBe(offset);
+      expect(node.broker.records.range(topicId, partition).startOffset).toBe(offset);
     expect(files.diskBytes).toBeWithin(1, PARTITIONS * 40_000);
     // With one read per tick, a pass would take 50 ms for each partition.
     expect(node.clock.wall - startMs).toBeLessThan(PARTITIONS * 25);
@@ -132,8 +132,10 @@ test("retention counts the exact bytes of a batch in which the start offset lies
     for (const waiter of batch) node.outcome(waiter);
   }
   expect(archivesOf(pass(node))).not.toEqual([]);
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 }));
-  node.good(node.broker.collect({ maxAgeMs: 0, maxBytes: 108_000 }));
-  expect(node.broker.partition(topicId, 0).startOffset).toBe(4);
-  expect(node.broker.partition(topicId, 0).bytes).toBe(node.broker.partition(topicId, 1).bytes);
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 }));
+  node.good(node.broker.deletions.collect({ maxAgeMs: 0, maxBytes: 108_000 }));
+  expect(node.broker.records.range(topicId, 0).startOffset).toBe(4);
+  expect(node.broker.records.range(topicId, 0).bytes).toBe(
+    node.broker.records.range(topicId, 1).bytes,
+  );
 });

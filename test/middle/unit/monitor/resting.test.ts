@@ -44,7 +44,7 @@ test("idle topics with rules, groups and queues get no visit, and a write or a r
   const { node, broker, traffic, monitor, second, pass } = scene();
   const ids = Array.from({ length: 8 }, (_, i) => {
     const [topic, id] = [`t${i}`, node.topic(`t${i}`)];
-    node.good(broker.setRetention(rule(topic, HOUR_MS, 1000)));
+    node.good(broker.controls.setRetention(rule(topic, HOUR_MS, 1000)));
     node.produce(id, "x");
     node.good(commitOne(broker, { topic, group: "g", partition: 0, offset: 0 }));
     const settings = { isRetaining: true, deadLetter: "dead" } as const;
@@ -73,11 +73,11 @@ test.each([
 ])("a resting topic loses its records in the first pass after %s has changed", (_, change) => {
   const { node, broker, second, pass } = scene();
   const id = node.topic("t");
-  node.good(broker.setRetention(rule("t", HOUR_MS)));
+  node.good(broker.controls.setRetention(rule("t", HOUR_MS)));
   for (const text of ["a", "b"]) node.produce(id, text);
   pass(3);
   expect(second().retention).toBe(0);
-  node.good(broker.setRetention(change));
+  node.good(broker.controls.setRetention(change));
   second();
   expect(node.texts(id)).toEqual(change.maxBytes > 0 ? ["b"] : []);
 });
@@ -85,7 +85,7 @@ test.each([
 test("retention wakes a topic when its oldest record is due by the log's clock, whatever the wall clock does", () => {
   const { node, broker, second, pass } = scene();
   const id = node.topic("t");
-  node.good(broker.setRetention(rule("t", HOUR_MS)));
+  node.good(broker.controls.setRetention(rule("t", HOUR_MS)));
   const dueMs = broker.now() + HOUR_MS;
   node.produce(id, "old");
   pass(3);
@@ -106,15 +106,15 @@ test("retention wakes a topic when its oldest record is due by the log's clock, 
 test("records behind a transaction lose their protection from retention when it is aborted", () => {
   const { node, broker, second, pass } = scene();
   const id = node.topic("t");
-  node.good(broker.setRetention(rule("t", 1000)));
+  node.good(broker.controls.setRetention(rule("t", 1000)));
   const producer = new SimTransactor(() => node, "tx");
   producer.write(id, 0, ["open"]);
   node.produce(id, "behind");
   pass(3);
-  expect([second().retention, broker.partition(id, 0).startOffset]).toEqual([0, 0]);
+  expect([second().retention, broker.records.range(id, 0).startOffset]).toEqual([0, 0]);
   producer.end(false);
   second();
-  expect(broker.partition(id, 0).startOffset).toBe(2);
+  expect(broker.records.range(id, 0).startOffset).toBe(2);
 });
 
 test("the monitor visits a resting topic once an hour, because its groups age by the hour", () => {
@@ -128,14 +128,14 @@ test("the monitor visits a resting topic once an hour, because its groups age by
 test("a topic that is created again has neither the lag nor the due time of its predecessor", () => {
   const { node, broker, monitor, second, pass } = scene();
   const old = node.topic("t");
-  node.good(broker.setRetention(rule("t", 48 * HOUR_MS)));
+  node.good(broker.controls.setRetention(rule("t", 48 * HOUR_MS)));
   for (const text of ["a", "b", "c"]) node.produce(old, text);
   node.good(commitOne(broker, { topic: "t", group: "g", partition: 0, offset: 0 }));
   node.clock.pass(30 * HOUR_MS);
   pass(3);
   expect([second().monitor, monitor.cluster?.lag]).toEqual([0, 2]);
 
-  node.good(broker.deleteTopic({ id: old, name: "t" }));
+  node.good(broker.deletions.deleteTopic({ id: old, name: "t" }));
   const id = node.topic("t");
   node.produce(id, "new");
   node.clock.pass(30 * HOUR_MS);
@@ -181,7 +181,7 @@ test("a new leader deletes and counts what has not changed since it followed, al
   cluster.good(
     leader.broker.queues.set({ topic: "jobs", group: "q", settings: {}, from: "latest" }),
   );
-  cluster.good(leader.broker.setRetention(rule("t", 1000)));
+  cluster.good(leader.broker.controls.setRetention(rule("t", 1000)));
   pass(2);
   next.kill();
   cluster.produce(topic, "old");
@@ -193,7 +193,7 @@ test("a new leader deletes and counts what has not changed since it followed, al
   expect([...monitor.topics()].map(({ bytes }) => bytes > 0)).toEqual([true, true]);
   expect(next.texts(topic)).toEqual(["old"]);
 
-  cluster.good(leader.broker.transferLeadership(next.id));
+  cluster.good(leader.broker.handOver.request(next.id));
   cluster.until(() => next.replica.isLeading);
   pass(2);
   expect(next.texts(topic)).toEqual([]);
@@ -228,7 +228,7 @@ function changer(node: SimNode, prng: Prng): () => void {
     const [topic, partition] = [`t${prng.below(4)}`, prng.below(2)];
     const id = broker.topic(topic)?.id ?? node.topic(topic, 2);
     const queue = { topic, group: "q" };
-    const offset = broker.partition(id, partition).nextOffset - 1 - prng.below(2);
+    const offset = broker.records.range(id, partition).nextOffset - 1 - prng.below(2);
     const work = (): void => {
       const request = { ...queue, limit: 5, leaseMs: 5000, isWaiting: false };
       const leased = node.wait(broker.queues.lease(request).leased);
@@ -252,8 +252,12 @@ function changer(node: SimNode, prng: Prng): () => void {
       () => node.wait(broker.queues.set({ ...queue, settings: {}, from: "earliest" })),
       work,
       transact,
-      () => node.wait(broker.setRetention(rule(prng.below(4) ? topic : "*", ttlMs, prng.below(2)))),
-      () => isOpen || prng.below(3) > 0 || node.wait(broker.deleteTopic({ id, name: topic })),
+      () =>
+        node.wait(
+          broker.controls.setRetention(rule(prng.below(4) ? topic : "*", ttlMs, prng.below(2))),
+        ),
+      () =>
+        isOpen || prng.below(3) > 0 || node.wait(broker.deletions.deleteTopic({ id, name: topic })),
       () => isOpen || prng.below(3) > 0 || node.clock.pass(13 * HOUR_MS),
     ];
     changes[prng.below(changes.length)]?.();

@@ -112,7 +112,7 @@ test("a re-sync with files copies the merged state: idempotency keys, committed 
     cluster.produce(topic, `${i} ${"x".repeat(8000)}`, { idempotencyKey: `key ${i}` });
   const { broker } = cluster.leader();
   cluster.good(commitOne(broker, { topic: "t", group: "g", partition: 0, offset: 20 }));
-  cluster.good(broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 10 }));
+  cluster.good(broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 10 }));
   fill(cluster, topic, 20);
   cluster.pass(1000);
   expect(cluster.leader().replica.log.counts.merges).toBeGreaterThan(0);
@@ -122,8 +122,8 @@ test("a re-sync with files copies the merged state: idempotency keys, committed 
   expectWhole(cluster, topic, 50);
 
   expect(late.broker.committedOffset(topic, 0, "g")).toBe(20);
-  expect(late.broker.partition(topic, 0)).toMatchObject({ startOffset: 10, nextOffset: 60 });
-  cluster.good(cluster.leader().broker.transferLeadership(late.id));
+  expect(late.broker.records.range(topic, 0)).toMatchObject({ startOffset: 10, nextOffset: 60 });
+  cluster.good(cluster.leader().broker.handOver.request(late.id));
   cluster.until(() => late.replica.isLeading);
   const again = late.send(topic, `0 ${"x".repeat(8000)}`, { idempotencyKey: "key 0" });
   expect(late.stored(again)).toMatchObject({ firstOffset: 0, duplicate: 1 });

@@ -31,7 +31,7 @@ function filled(count = 30) {
       expect(node.texts(topic, partition)).toEqual(textsOf(partition, count));
   };
   const errorOf = (node, offset) => {
-    const read = node.broker.read({
+    const read = node.broker.records.read({
       topicId: topic,
       partition: 0,
       offset,
@@ -94,11 +94,11 @@ test.each([
       nextOffset: lost.nextOffset,
     });
     const request = { topic: "t", partition: 0, beforeOffset: lost.nextOffset };
-    cluster.good(cluster.leader().broker.deleteBefore(request));
+    cluster.good(cluster.leader().broker.deletions.deleteBefore(request));
     cluster.settle();
     const rest = textsOf(0).slice(lost.nextOffset);
     expect(node.texts(topic, 0)).toEqual(rest);
-    expect(node.broker.partition(topic, 0).bytes).toBe(rest.join("").length + 3 * rest.length);
+    expect(node.broker.records.range(topic, 0).bytes).toBe(rest.join("").length + 3 * rest.length);
   },
 );
 
@@ -155,7 +155,7 @@ test("a gap of all members is a loss, and a new member still gets all other reco
     expect(node.probe.log().missingRecords).toBeGreaterThan(0);
     expect(node.hasSaid("gap_repaired")).toBe(false);
   }
-  cluster.good(leader.broker.deleteTopic(leader.broker.topic("t")));
+  cluster.good(leader.broker.deletions.deleteTopic(leader.broker.topic("t")));
   cluster.until(() => leader.replica.peerRepair.gaps.isEmpty);
 });
 
@@ -167,7 +167,7 @@ test("a leader that needs a member for its majority does not withhold its snapsh
   for (let i = 0; i < 60; i++) cluster.produce(flow, "y".repeat(5000));
   cluster.pass(1000);
   drop(leader, -3);
-  cluster.good(leader.broker.deleteTopic(leader.broker.topic("flow")));
+  cluster.good(leader.broker.deletions.deleteTopic(leader.broker.topic("flow")));
   other.kill();
   leader.restart();
 
@@ -189,7 +189,7 @@ test("a snapshot does not replace the only files that have the records of a gap"
     // The absent member then needs a snapshot.
     drop(node, -3);
   }
-  cluster.good(leader.broker.deleteTopic(leader.broker.topic("flow")));
+  cluster.good(leader.broker.deletions.deleteTopic(leader.broker.topic("flow")));
   for (const node of [leader, other]) restart(node);
 
   away.start();
@@ -214,10 +214,10 @@ function agedGaps() {
   const judge = spyOn(TombstoneGuard.prototype, "judge").mockReturnValue("never");
   leader.replica.peerRepair.gaps.findAll();
   const retain = (rule) => {
-    cluster.good(leader.broker.setRetention({ topic: "t", ...rule }));
+    cluster.good(leader.broker.controls.setRetention({ topic: "t", ...rule }));
     leader.broker.retentionPass.start();
     cluster.pass(500);
-    return leader.broker.partition(topic, 0);
+    return leader.broker.records.range(topic, 0);
   };
   const bytesFrom = (offset) => texts.slice(offset).reduce((sum, text) => sum + text.length + 3, 0);
   const ageMs = (offset) => Math.round(cluster.nowMs - timesMs[offset]);

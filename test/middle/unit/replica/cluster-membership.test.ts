@@ -6,7 +6,7 @@ import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 
 /** Builds the request that adds a node to the cluster's membership. */
-const requestOf = (node: SimMember): Parameters<SimMember["broker"]["addNode"]>[0] => ({
+const requestOf = (node: SimMember): Parameters<SimMember["broker"]["members"]["add"]>[0] => ({
   nodeId: node.id,
   address: `${node.id}:7000`,
   httpUrl: `http://${node.id}`,
@@ -29,8 +29,9 @@ const changeOf = (
   node: SimMember,
 ): number => {
   const { broker } = cluster.leader();
-  if (act === "add") return cluster.good(broker.addNode(requestOf(node))).index;
-  const answer = act === "promote" ? broker.promoteNode(node.id) : broker.removeNode(node.id);
+  if (act === "add") return cluster.good(broker.members.add(requestOf(node))).index;
+  const answer =
+    act === "promote" ? broker.members.promote(node.id) : broker.members.remove(node.id);
   return cluster.good(answer).index;
 };
 
@@ -45,7 +46,7 @@ test("the log is kept for an added node from the moment it is a member", () => {
   const { cluster } = withSpare();
   const { replica, broker } = cluster.leader();
 
-  void broker.addNode(requestOf(cluster.node(4)));
+  void broker.members.add(requestOf(cluster.node(4)));
   cluster.until(() => replica.membership.members.length === 4);
 
   expect([...replica.log.holds.all()].map(({ nodeId }) => nodeId)).toContain("n4");
@@ -95,7 +96,7 @@ test("an unreachable learner is not promoted; it can be promoted after it has ca
   changeOf(cluster, "add", spare);
   cluster.until(() => !cluster.leader().replica.consensus.isSavingMembership);
 
-  expect(cluster.refusal(cluster.leader().broker.promoteNode("n4"))).toBe("not_ready");
+  expect(cluster.refusal(cluster.leader().broker.members.promote("n4"))).toBe("not_ready");
   spare.start();
   cluster.settle();
 
@@ -140,14 +141,14 @@ test("only one membership change runs at a time: a second one is refused until t
   const { cluster } = withSpare();
   const leader = cluster.leader();
   const [first] = cluster.followers();
-  const added = leader.broker.addNode(requestOf(cluster.node(4)));
-  const refused = leader.broker.removeNode(first.id);
+  const added = leader.broker.members.add(requestOf(cluster.node(4)));
+  const refused = leader.broker.members.remove(first.id);
 
   expect(cluster.refusal(refused)).toBe("change_in_progress");
   cluster.good(added);
   // The leader is still saving the first membership change, and then records that the new node has joined. Neither must force
   // the client to retry its next change.
-  cluster.good(leader.broker.removeNode(first.id));
+  cluster.good(leader.broker.members.remove(first.id));
   expect(leader.replica.membership.voters).not.toContain(first.id);
 });
 
@@ -160,7 +161,7 @@ test("a membership change that waits for another change fails when the leader lo
     () => !old.replica.consensus.isSavingMembership && !mayChangeConfiguration(old.replica.raft),
   );
   cluster.isolate(old);
-  const removed = old.broker.removeNode(cluster.followers()[0].id);
+  const removed = old.broker.members.remove(cluster.followers()[0].id);
   cluster.until(() => !old.replica.isLeading);
 
   expect(["not_leader", "not_ready"]).toContain(cluster.refusal(removed));
@@ -180,16 +181,18 @@ test("adding a member again changes nothing; another address or priority is refu
   const voter = before.members.find(({ nodeId }) => nodeId === "n2");
   const { nodeId, address } = voter ?? { nodeId: "", address: "" };
 
-  const again = leader.broker.addNode({ nodeId, address });
+  const again = leader.broker.members.add({ nodeId, address });
   expect(cluster.good(again)).toMatchObject({ isVoter: true });
-  expect(cluster.good(leader.broker.addNode(requestOf(spare)))).toMatchObject({ isVoter: false });
+  expect(cluster.good(leader.broker.members.add(requestOf(spare)))).toMatchObject({
+    isVoter: false,
+  });
   for (const other of [
     { nodeId, address: "elsewhere:1" },
     { nodeId, address, priority: 7 },
     // A new node id with the address of another member is invalid: one of the two nodes could never be reached.
     { nodeId: "n9", address },
   ])
-    expect(cluster.refusal(leader.broker.addNode(other))).toBe("node_exists");
+    expect(cluster.refusal(leader.broker.members.add(other))).toBe("node_exists");
   expect(leader.replica.membership.members.filter(({ nodeId: id }) => id !== "n4")).toEqual(
     before.members.filter(({ nodeId: id }) => id !== "n4"),
   );
@@ -251,7 +254,7 @@ test("a new node never reports that it was removed while it is added and catches
   const reasons = new Set<string | undefined>();
   const fourth = cluster.node(4);
 
-  void cluster.leader().broker.addNode(requestOf(fourth));
+  void cluster.leader().broker.members.add(requestOf(fourth));
   cluster.until(() => {
     const status = fourth.hasReplica ? fourth.broker.status() : undefined;
     reasons.add(status?.reason);
@@ -276,10 +279,14 @@ test("invalid changes are refused: unknown nodes, the last voter, invalid names 
   const { broker } = cluster.leader();
   const request = { nodeId: "n9", address: "n9:1", httpUrl: "", priority: 100 };
 
-  expect(cluster.refusal(broker.promoteNode("n9"))).toBe("not_found");
-  expect(cluster.refusal(broker.removeNode("n9"))).toBe("not_found");
-  expect(cluster.refusal(broker.addNode({ ...request, nodeId: "a b" }))).toBe("invalid_parameter");
-  expect(cluster.refusal(broker.addNode({ ...request, address: "n9" }))).toBe("invalid_parameter");
+  expect(cluster.refusal(broker.members.promote("n9"))).toBe("not_found");
+  expect(cluster.refusal(broker.members.remove("n9"))).toBe("not_found");
+  expect(cluster.refusal(broker.members.add({ ...request, nodeId: "a b" }))).toBe(
+    "invalid_parameter",
+  );
+  expect(cluster.refusal(broker.members.add({ ...request, address: "n9" }))).toBe(
+    "invalid_parameter",
+  );
   for (let i = 0; i < 2; i += 1) {
     const [other] = cluster
       .followers()
@@ -288,7 +295,7 @@ test("invalid changes are refused: unknown nodes, the last voter, invalid names 
     cluster.until(() => !cluster.leader().replica.consensus.isSavingMembership);
   }
   const last = cluster.leader();
-  expect(cluster.refusal(last.broker.removeNode(last.id))).toBe("invalid_parameter");
+  expect(cluster.refusal(last.broker.members.remove(last.id))).toBe("invalid_parameter");
 });
 
 test("the membership survives a power failure of all nodes", () => {
@@ -320,7 +327,7 @@ test("a node that crashes before it has saved a new membership applies it after 
   const [node] = cluster.followers();
   cluster
     .leader()
-    .broker.addNode(requestOf(cluster.node(4)))
+    .broker.members.add(requestOf(cluster.node(4)))
     .catch(() => undefined);
   cluster.until(() => node.replica.consensus.isSavingMembership);
 
@@ -341,7 +348,7 @@ test("a power failure during a membership change leaves a working cluster with o
       const node = who === "leader" ? cluster.leader() : cluster.followers()[0];
       cluster
         .leader()
-        .broker.addNode(requestOf(cluster.node(4)))
+        .broker.members.add(requestOf(cluster.node(4)))
         .catch(() => undefined);
       node.disk.crashAfterPrimitives(primitives);
       cluster.pass(1000);
@@ -367,7 +374,7 @@ test("a node is refused if the addresses of all members become too long to be sa
   const { cluster } = withSpare();
   const { broker } = cluster.leader();
   const add = (i: number, httpUrl: string) =>
-    broker.addNode({ nodeId: `x${i}`, address: `${"h".repeat(200)}${i}:7000`, httpUrl });
+    broker.members.add({ nodeId: `x${i}`, address: `${"h".repeat(200)}${i}:7000`, httpUrl });
 
   expect(cluster.refusal(add(0, `http://${"h".repeat(3900)}`))).toBe("invalid_parameter");
   const outcomes = Array.from({ length: 9 }, (_, i) => {

@@ -39,7 +39,7 @@ function fill(cluster: SimCluster): { readonly flow: number; readonly kept: numb
   let isDone = false;
   cluster
     .leader()
-    .broker.deleteBefore(request)
+    .broker.deletions.deleteBefore(request)
     .then(() => {
       isDone = true;
     });
@@ -189,7 +189,7 @@ test("a late answer about deleted records costs no records of another partition"
   node.replica.log.scrubFiles([name]);
   cluster.until(() => answers.length > 0);
   const request = { topic: "gone", partition: 0, beforeOffset: RECORDS };
-  cluster.good(cluster.leader().broker.deleteBefore(request));
+  cluster.good(cluster.leader().broker.deletions.deleteBefore(request));
 
   cluster.until(() => {
     while (answers[0]?.[0] <= cluster.nowMs) answers.shift()[1]();
@@ -248,7 +248,7 @@ test.each(["none", "sealed", "archive", "base", "open"])(
       return count;
     };
 
-    const stream = node.broker.backup().value;
+    const stream = node.broker.backups.open().value;
     while (cluster.wait(stream.next()) !== undefined);
 
     expect(stream.damage()?.message).toBe(
@@ -261,7 +261,9 @@ test.each(["none", "sealed", "archive", "base", "open"])(
 function fillWithDead(cluster: SimCluster, count: number): void {
   const dead = cluster.topic("dead");
   for (let i = 0; i < 7 * count; i += 1) cluster.produce(dead, "d".repeat(8000));
-  cluster.good(cluster.leader().broker.deleteTopic(cluster.leader().broker.topic("dead")!));
+  cluster.good(
+    cluster.leader().broker.deletions.deleteTopic(cluster.leader().broker.topic("dead")!),
+  );
 }
 
 test("a repair that ends while reclaiming writes the manifest keeps the new compaction point", () => {
@@ -367,7 +369,7 @@ test("on a single node, a damaged archive costs only its own records, and the no
     node.produce(kept, `kept ${i}`);
   }
   const request = { topic: "flow", partition: 0, beforeOffset: FLOOR };
-  node.good(node.broker.deleteBefore(request));
+  node.good(node.broker.deletions.deleteBefore(request));
   node.broker.compact();
   for (let i = 0; i < 100 && node.replica.log.counts.archives === 0; i += 1) {
     node.clock.pass(100);

@@ -356,7 +356,7 @@ test("a read that waits for a damaged segment during its repair continues in the
     node.disk.read = read;
     return read(...args).finally(() => gate.promise);
   };
-  const reading = node.broker.read({
+  const reading = node.broker.records.read({
     topicId: topic,
     partition: 0,
     offset: 0,

@@ -23,7 +23,7 @@ const batch = (count: number) => {
   return { ranges, count };
 };
 
-const range = (node: SimMember, topic: number) => node.broker.partition(topic, 0);
+const range = (node: SimMember, topic: number) => node.broker.records.range(topic, 0);
 
 test("only the leader has the records; the next leader continues after the reserved offsets, and the old one has none left", () => {
   const cluster = SimCluster.ready();
@@ -40,7 +40,7 @@ test("only the leader has the records; the next leader continues after the reser
   }
 
   const [to] = cluster.followers();
-  cluster.good(old.broker.transferLeadership(to.id));
+  cluster.good(old.broker.handOver.request(to.id));
   cluster.until(() => to.replica.isLeading);
 
   expect(range(old, topic)).toEqual({ startOffset: BLOCK, nextOffset: BLOCK, bytes: 0 });
@@ -83,7 +83,7 @@ test("a read that waits at a leader is answered when the node loses leadership",
   });
   const [to] = cluster.followers();
 
-  cluster.good(old.broker.transferLeadership(to.id));
+  cluster.good(old.broker.handOver.request(to.id));
 
   cluster.until(() => isWoken);
 });

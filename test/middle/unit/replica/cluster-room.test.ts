@@ -45,7 +45,9 @@ function filled(options: SimClusterOptions = {}) {
     late.kill();
     const dead = cluster.topic("dead");
     for (let i = 0; i < 12; i += 1) cluster.produce(dead, "d".repeat(20_000));
-    cluster.good(cluster.leader().broker.deleteTopic(cluster.leader().broker.topic("dead")!));
+    cluster.good(
+      cluster.leader().broker.deletions.deleteTopic(cluster.leader().broker.topic("dead")!),
+    );
     for (const node of cluster.live())
       Object.assign(node.replica.consensus.tuning, { absenceMsMax: 0 });
     cluster.pass(2000);
@@ -181,7 +183,7 @@ test("the files of a former leader make way for those of the next", () => {
   late.start();
   const isHalfDone = (): boolean => compressedOf(late).length >= 15;
   cluster.until(isHalfDone);
-  cluster.good(cluster.leader().broker.transferLeadership(other.id));
+  cluster.good(cluster.leader().broker.handOver.request(other.id));
   expectWhole();
   const sources = late.said.filter(({ event }) => event === "received_files");
   expect(sources).toMatchObject([{ fields: { node: other.id } }]);
@@ -222,7 +224,7 @@ test("a follower that is stuck in entries returns once the leader has deleted en
   cluster.pass(15_000);
   expect(lackingOf(late)).toBeGreaterThan(0);
   const { broker } = cluster.leader();
-  cluster.good(broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 76 }));
+  cluster.good(broker.deletions.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 76 }));
   broker.compact();
   cluster.pass(60_000);
   cluster.settle();

@@ -30,7 +30,9 @@ function withWiped(options: SimClusterOptions = {}) {
     cluster.produce(dead, "d".repeat(8000));
     cluster.produce(kept, `small ${i}`);
   }
-  cluster.good(cluster.leader().broker.deleteTopic(cluster.leader().broker.topic("dead")!));
+  cluster.good(
+    cluster.leader().broker.deletions.deleteTopic(cluster.leader().broker.topic("dead")!),
+  );
   const fill = (count: number): void => {
     for (let i = 0; i < count; i += 1) cluster.produce(kept, `${i} ${"x".repeat(8000)}`);
   };
@@ -135,7 +137,7 @@ test("an archive of another leader is fetched again", () => {
   cluster.pass(500);
   const first = archives();
   const [other] = cluster.followers().filter((node) => node !== wiped);
-  cluster.good(leader.broker.transferLeadership(other?.id ?? ""));
+  cluster.good(leader.broker.handOver.request(other?.id ?? ""));
   cluster.until(() => wiped.hasSaid("files_installed"));
 
   expect(archives().filter((name) => first.includes(name))).toEqual([]);
@@ -211,7 +213,9 @@ test.each([
   );
   wiped.start();
   cluster.until(() => wiped.hasSaid("receiving_files"));
-  cluster.good(leader.broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 90 }));
+  cluster.good(
+    leader.broker.deletions.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 90 }),
+  );
   leader.broker.compact();
   cluster.until(() => offeredBy(leader).every((file) => file.name !== name));
   Object.defineProperty(leader.replica.log.space, "isShort", { value: isShort });
@@ -353,7 +357,7 @@ test("a follower declines files that end before the entries which it has acknowl
 test("a follower uses a membership that it gets only in files", () => {
   const { cluster, late } = withLate((cluster) => {
     const added = { nodeId: "n4", address: "n4:7000", httpUrl: "http://n4" };
-    cluster.good(cluster.leader().broker.addNode(added));
+    cluster.good(cluster.leader().broker.members.add(added));
   });
   late.start();
   cluster.until(() => late.hasSaid("files_installed") && late.hasReplica);
@@ -376,7 +380,9 @@ function withUnanswered() {
   const index = progress.pendingSnapshot;
   const reclaim = (): void => {
     for (let i = 0; i < 30; i += 1) cluster.produce(topic, "x".repeat(8000));
-    cluster.good(leader.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 59 }));
+    cluster.good(
+      leader.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 59 }),
+    );
     leader.broker.compact();
     cluster.pass(4000);
   };

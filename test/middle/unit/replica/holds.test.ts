@@ -17,7 +17,7 @@ function withAbsentFollower(limits = {}) {
     ["max.compaction.lag.ms", "200"],
   ]);
   const change = { name: "table", changesOf: () => succeed(settings) };
-  cluster.good(cluster.leader().broker.configureTopics([change]));
+  cluster.good(cluster.leader().broker.topicChanges.configure([change]));
   for (let i = 0; i < 30; i++) cluster.produce(history, LARGE);
   cluster.settle();
   const [absent, other] = cluster.followers();

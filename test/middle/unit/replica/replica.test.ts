@@ -195,7 +195,7 @@ test("a waiting read is answered when its record arrives, and when its topic is 
   expect(woken).toEqual(["first"]);
   node.rest();
   expect(woken).toEqual(["first", "there already"]);
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   node.rest();
 
   expect(woken.slice(2).sort()).toEqual(["gone", "second"]);

@@ -168,7 +168,7 @@ test("a transfer to a stopped node ends at once", () => {
   stopped.kill();
   cluster.pass(5000);
   const fromMs = cluster.nowMs;
-  expect(cluster.refusal(leader.broker.transferLeadership(stopped.id))).toBe("timeout");
+  expect(cluster.refusal(leader.broker.handOver.request(stopped.id))).toBe("timeout");
   expect(cluster.nowMs - fromMs).toBeLessThan(200);
 });
 

@@ -1,7 +1,6 @@
 // Every kind of request that waits, over both protocols, against everything that can be replaced during its wait.
 
 import { expect, test } from "bun:test";
-import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { DELETE_RECORDS } from "../../../../src/server/kafka/admin/records.ts";
 import type { ConnectionCall } from "../../../../src/server/kafka/api.ts";
 import { CODE } from "../../../../src/server/kafka/codes.ts";
@@ -20,7 +19,7 @@ async function startScene() {
   const cluster = SimCluster.ready();
   const leader = cluster.leader();
   const { broker } = leader;
-  serving.broker = broker;
+  serving.liveBroker = broker;
   const fill = (name: string, ...values: string[]): void => {
     const id = cluster.topic(name);
     for (const value of values) cluster.produce(id, `{"v":"${value}"}`);
@@ -57,10 +56,10 @@ const WAIT_MS = 2000;
 
 const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
   "a re-sync": ({ serving }) => {
-    serving.broker = WAITING_BROKER;
+    serving.liveBroker = undefined;
   },
   "a re-created topic": ({ cluster, broker, fill }) => {
-    cluster.good(broker.deleteTopic(broker.topic("t")!));
+    cluster.good(broker.deletions.deleteTopic(broker.topic("t")!));
     fill("t", "new");
   },
   "a lead that is lost and regained": ({ cluster, leader }) => {
@@ -69,7 +68,7 @@ const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
     cluster.heal();
     cluster.settle();
     if (cluster.leader() !== leader)
-      cluster.good(cluster.leader().broker.transferLeadership(leader.id));
+      cluster.good(cluster.leader().broker.handOver.request(leader.id));
     cluster.until(() => leader.broker.writeGate() === undefined);
   },
 };
@@ -286,7 +285,7 @@ test("a waiting Fetch that wakes only when its topic's successor has records get
   await using scene = await startScene();
   const { serving, cluster, broker, fill } = scene;
   serving.longPolls.wait = async () => {
-    cluster.good(broker.deleteTopic(broker.topic("t")!));
+    cluster.good(broker.deletions.deleteTopic(broker.topic("t")!));
     fill("t", "new", "new", "new");
     return { ok: true, value: undefined };
   };

@@ -3,7 +3,6 @@
 
 import { expect, test } from "bun:test";
 import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
-import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { INCREMENTAL_ALTER_CONFIGS } from "../../../../src/server/kafka/admin/settings.ts";
 import {
   CREATE_PARTITIONS,
@@ -42,12 +41,12 @@ async function startScene() {
   const lead = (): void => {
     cluster.settle();
     if (cluster.leader() !== leader)
-      cluster.good(cluster.leader().broker.transferLeadership(leader.id));
+      cluster.good(cluster.leader().broker.handOver.request(leader.id));
     cluster.until(() => leader.broker.writeGate() === undefined);
   };
   lead();
   const { broker } = leader;
-  serving.broker = broker;
+  serving.liveBroker = broker;
   const listener = new KafkaListener(serving, serving.config.kafka!, {
     logger: silentLogger,
     connectionsMax: () => 10,
@@ -58,7 +57,7 @@ async function startScene() {
   const turns = setInterval(() => {
     cluster.pass(10);
     // A tick during a re-sync closes the connections, and would race with the answers.
-    if (serving.broker !== WAITING_BROKER) listener.tick();
+    if (serving.liveBroker !== undefined) listener.tick();
   }, 1);
   const kafka = await KafkaClient.connect((await listener.start()).port);
   const client = await ContractClient.connect(node.url);
@@ -85,11 +84,11 @@ type Scene = Awaited<ReturnType<typeof startScene>>;
 
 const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
   "a re-sync": ({ serving }) => {
-    serving.broker = WAITING_BROKER;
+    serving.liveBroker = undefined;
   },
   "a re-created topic": ({ cluster, broker }) => {
     const old = broker.topic("t");
-    if (old !== undefined) cluster.wait(broker.deleteTopic(old));
+    if (old !== undefined) cluster.wait(broker.deletions.deleteTopic(old));
     cluster.topic("t");
   },
   "a lead that is lost and regained": ({ cluster, leader, lead }) => {

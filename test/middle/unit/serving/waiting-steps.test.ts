@@ -26,7 +26,7 @@ async function stalledNode() {
   }
   const topic = broker.replica.state.byName("old")!;
   const request = { topicId: topic.id, partition: 0, offset: 0, maxRecords: 1, maxBytes: 1 };
-  const slices = (await broker.read(request)).slices.map((slice) => ({
+  const slices = (await broker.records.read(request)).slices.map((slice) => ({
     ...slice,
     bytes: slice.bytes.slice(),
   }));

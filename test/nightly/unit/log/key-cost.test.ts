@@ -25,7 +25,7 @@ const LARGE = "x".repeat(500_000);
 function compacted(node: SimNode, name: string, settings: Record<string, string> = {}) {
   const topic = node.topic(name);
   const all = new Map(Object.entries({ "cleanup.policy": "compact", ...settings }));
-  node.good(node.broker.configureTopics([{ name, changesOf: () => succeed(all) }]));
+  node.good(node.broker.topicChanges.configure([{ name, changesOf: () => succeed(all) }]));
   return topic;
 }
 
@@ -107,7 +107,9 @@ test("a timed pass reads neither other compacted topics nor the records between 
   }
   compactAll(node);
   const strict = new Map([["max.compaction.lag.ms", "100"]]);
-  node.good(node.broker.configureTopics([{ name: "table", changesOf: () => succeed(strict) }]));
+  node.good(
+    node.broker.topicChanges.configure([{ name: "table", changesOf: () => succeed(strict) }]),
+  );
   const { probe } = node.replica.log.keys;
   const { passes } = probe;
 
@@ -135,7 +137,7 @@ test.each([1, 2, 3, 4, 5, 6])(
         node.send(topic, "x".repeat(prng.below(300)), { partition: prng.below(1 + prng.below(6)) });
       node.produce(i < 150 ? gone : topic, "y".repeat(800));
     }
-    node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
+    node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
     node.broker.compact();
     runFor(node, 3000);
     const sealed = node.replica.log.segments.all().filter(({ isDerived }) => isDerived);
@@ -170,7 +172,7 @@ function writtenTwice(keys: number) {
   for (const { key, value } of records) node.produce(table, value, { key });
   node.rest();
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-  node.good(node.broker.configureTopics([{ name: "table", changesOf }]));
+  node.good(node.broker.topicChanges.configure([{ name: "table", changesOf }]));
   return { node, table, newest: records.slice(keys).map(({ value }) => value) };
 }
 

@@ -15,11 +15,11 @@ const OPTIONS = {
 
 /** What a reader gets, by offset. */
 function visible(node: SimNode, topicId: number): [number, string][] {
-  const { startOffset, nextOffset } = node.broker.partition(topicId, 0);
+  const { startOffset, nextOffset } = node.broker.records.range(topicId, 0);
   const found: [number, string][] = [];
   for (let offset = startOffset; offset < nextOffset; ) {
     const request = { topicId, partition: 0, offset, maxRecords: 5, maxBytes: 1 << 20 };
-    const read = Promise.resolve(node.broker.read(request)).then(({ slices }) => {
+    const read = Promise.resolve(node.broker.records.read(request)).then(({ slices }) => {
       expect(slices).not.toBeEmpty();
       for (const slice of slices) {
         const cursor = new RecordCursor().open(slice).skipTo(offset);
@@ -54,9 +54,9 @@ test.each(seeds(runs(8)))(
       const value = `${step}`.padEnd(prng.below(900), ".");
       const choice = prng.below(100);
       const [from, to] = [step % 37, log.length - (step % 5)];
-      const stableEnd = node.broker.partition(topicId, 0).nextOffset;
+      const stableEnd = node.broker.records.range(topicId, 0).nextOffset;
       const counted = log.slice(Math.max(from, start), Math.max(0, Math.min(to, stableEnd)));
-      expect(node.broker.recordCount(topicId, 0, from, to)).toBe(
+      expect(node.broker.records.count(topicId, 0, from, to)).toBe(
         counted.filter((one) => one.value !== undefined).length,
       );
       if (choice < 55) {
@@ -73,10 +73,10 @@ test.each(seeds(runs(8)))(
         producer.init();
         end(producer, false);
       } else if (choice < 93) {
-        const { nextOffset } = node.broker.partition(topicId, 0);
+        const { nextOffset } = node.broker.records.range(topicId, 0);
         const beforeOffset = start + prng.below(30);
         if (beforeOffset <= nextOffset) {
-          node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
+          node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
           start = beforeOffset;
         }
       } else if (choice < 96) {
@@ -97,7 +97,9 @@ test.each(seeds(runs(8)))(
       );
     }
     for (const producer of producers) producer.init();
-    node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: log.length }));
+    node.good(
+      node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: log.length }),
+    );
     node.until(() => node.replica.state.transactions.rangeCount === 0);
     expect([...node.replica.state.transactions.topics()]).toEqual([]);
   },

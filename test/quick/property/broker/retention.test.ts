@@ -48,9 +48,9 @@ test("retention keeps exactly what the rule of each partition allows, in any fil
       const chunks: Chunk[][] = Array.from({ length: PARTITIONS }, () => []);
       const pass = (ageMs: number, bytesMax: number): void => {
         const nowMs = node.replica.time.now();
-        node.good(node.broker.collect({ maxAgeMs: ageMs, maxBytes: bytesMax }));
+        node.good(node.broker.deletions.collect({ maxAgeMs: ageMs, maxBytes: bytesMax }));
         for (const [partition, list] of chunks.entries()) {
-          const { startOffset: floor, nextOffset } = node.broker.partition(topic, partition);
+          const { startOffset: floor, nextOffset } = node.broker.records.range(topic, partition);
           // The clock advances while retention runs, so the expected start offset is a range.
           const least = floorOf(list, nextOffset, { ageMs, bytesMax, nowMs });
           const most = floorOf(list, nextOffset, {
@@ -62,15 +62,15 @@ test("retention keeps exactly what the rule of each partition allows, in any fil
           expect(floor).toBeLessThanOrEqual(most);
           while ((list[0]?.firstOffset ?? floor) < floor) list.shift();
           const bytes = list.reduce((sum, chunk) => sum + chunk.bytes, 0);
-          expect(node.broker.partition(topic, partition).bytes).toBe(bytes);
+          expect(node.broker.records.range(topic, partition).bytes).toBe(bytes);
         }
       };
       for (const { partition, size, count, pauseMs, pass: asked } of acts) {
         const body = new Uint8Array(size * count).fill(97);
         const ranges = Int32Array.from({ length: 2 * count }, (_, i) => ((i + 1) >> 1) * size);
-        const before = node.broker.partition(topic, partition);
+        const before = node.broker.records.range(topic, partition);
         node.outcome(node.send(topic, body, { partition, ranges, count }));
-        const after = node.broker.partition(topic, partition);
+        const after = node.broker.records.range(topic, partition);
         chunks[partition]?.push({
           firstOffset: before.nextOffset,
           bytes: after.bytes - before.bytes,

@@ -22,7 +22,7 @@ function change(node: SimNode, prng: Prng, topics: Map<string, number>): void {
   topics.set(name, topicId);
   const kind = prng.below(12);
   if (kind === 0) {
-    node.good(node.broker.deleteTopic(node.broker.topic(name)!));
+    node.good(node.broker.deletions.deleteTopic(node.broker.topic(name)!));
     topics.delete(name);
   } else if (kind < 4) {
     node.outcome(node.send(topicId, "x", { idempotencyKey: `${prng.below(1e9)}` }));

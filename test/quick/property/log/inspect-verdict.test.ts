@@ -20,7 +20,7 @@ function history(mergeBytesMin: number): readonly ByteFiles[] {
       node.produce(kept, "kept".padEnd(900, "."));
       node.produce(gone, "gone".padEnd(9000, "."));
     }
-    node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
+    node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
     node.rest();
     disk = node.disk.reopened();
     return ByteFiles.copyOf(disk.files);

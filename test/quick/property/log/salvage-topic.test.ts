@@ -18,7 +18,7 @@ function written(
     limits: { segmentBytes, slabBytes: 1 << 15, mergeBytesMin },
   });
   node.produce(node.topic("quiet"), "deleted");
-  node.good(node.broker.deleteTopic(node.broker.topic("quiet")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("quiet")!));
   const quiet = node.topic("quiet", 3);
   const busy = node.topic("busy");
   for (let i = 0; i < rounds; i++) {
@@ -28,8 +28,8 @@ function written(
     for (let bytes = 0; bytes < busyBytes; bytes += 20_000)
       node.produce(busy, "busy".padEnd(20_000, "."));
   }
-  node.good(node.broker.deleteBefore({ topic: "quiet", partition: 0, beforeOffset: 2 }));
-  if (mergeBytesMin === 1) node.good(node.broker.deleteTopic(node.broker.topic("busy")!));
+  node.good(node.broker.deletions.deleteBefore({ topic: "quiet", partition: 0, beforeOffset: 2 }));
+  if (mergeBytesMin === 1) node.good(node.broker.deletions.deleteTopic(node.broker.topic("busy")!));
   node.replica.log.reclaimer.hurry();
   for (let i = 0; i < 5; i++) node.rest();
   // As a stop does. After a crash, a tail of zeros is unused space.

@@ -80,7 +80,7 @@ test("concurrent reads return their own records", () => {
   const reads = Array.from({ length: 24 }, (_, i) => {
     const offset = (i * 7) % 28;
     const request = { topicId: topic, partition: i % 2, offset, maxRecords: 6, maxBytes: 1 << 20 };
-    return Promise.resolve(next.broker.read(request)).then(({ slices }) => {
+    return Promise.resolve(next.broker.records.read(request)).then(({ slices }) => {
       for (const { bytes, start, baseOffset } of slices) {
         const id = baseOffset * 2 + (i % 2);
         const value = contentOf(id, 9000);

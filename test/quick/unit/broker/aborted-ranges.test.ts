@@ -58,7 +58,7 @@ test.each([1, 5000])("only aborted neighbours are joined, %d in a step", (ranges
   runFor(node, 5000);
 
   expect(rangesOf(node)).toBe(2);
-  expect(node.broker.recordCount(topic, 0, 3)).toBe(1);
+  expect(node.broker.records.count(topic, 0, 3)).toBe(1);
   expect(node.restarted().texts(topic)).toEqual(["committed"]);
 });
 
@@ -103,7 +103,7 @@ test("compaction frees all ranges but that at the end, also in the saved state",
 
   node.until(() => rangesOf(node) === 1);
   expect(node.texts(topic)).toEqual(values);
-  expect(node.broker.recordCount(topic, 0, 9)).toBe(0);
+  expect(node.broker.records.count(topic, 0, 9)).toBe(0);
 
   node.produce(topic, "last", { key: "last" });
   node.until(() => rangesOf(node) === 0);
@@ -125,7 +125,7 @@ test("a read that began before compaction shows no record whose range is gone", 
   const slow = Promise.withResolvers<typeof old>();
   const { readSet } = reader;
   reader.readSet = () => slow.promise.then((slices) => ({ found: [slices], passedBytes: 0 }));
-  const reading = node.broker.read(request);
+  const reading = node.broker.records.read(request);
   reader.readSet = readSet;
 
   node.until(() => rangesOf(node) === 1);
@@ -171,8 +171,8 @@ test("a range that a repair has aborted stays until its records are deleted, and
     [0, 2],
     [3, 4],
   ]);
-  expect(node.broker.localStart(topicId, 0)).toBe(7);
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 }));
+  expect(node.broker.records.localStart(topicId, 0)).toBe(7);
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 2 }));
   expect(ranges()).toEqual([[3, 4]]);
 });
 
@@ -209,12 +209,12 @@ test("a size limit in the bucket keeps the records that fit once the aborted one
   for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
   startTiering(node, {});
   runFor(node, 60_000);
-  expect(node.broker.localStart(topicId, 0)).toBe(4);
+  expect(node.broker.records.localStart(topicId, 0)).toBe(4);
 
-  node.good(node.broker.setRetention({ topic: "t", maxBytes: 1000 }));
+  node.good(node.broker.controls.setRetention({ topic: "t", maxBytes: 1000 }));
   runFor(node, 60_000);
 
-  const { startOffset, bytes } = node.broker.partition(topicId, 0);
+  const { startOffset, bytes } = node.broker.records.range(topicId, 0);
   expect(startOffset).toBe(1);
   expect(bytes).toBeLessThan(100);
 });

@@ -8,7 +8,7 @@ import type { SimMember } from "../../../support/sim/member.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const listOf = ({ broker }: SimMember | SimNode, listener = ""): string[] =>
-  broker.kafkaBrokers(listener).brokers.map(({ id, host, port }) => `${id} ${host}:${port}`);
+  broker.kafkaBrokers.list(listener).brokers.map(({ id, host, port }) => `${id} ${host}:${port}`);
 
 /** The addresses of a node that has only named listeners. */
 const named = (host: string, ...names: string[]) => ({
@@ -20,7 +20,7 @@ const named = (host: string, ...names: string[]) => ({
 /** Starts the listeners of some nodes, one after the other. */
 function advertise(cluster: SimCluster, nodes: readonly SimMember[], port = 9092): void {
   for (const node of nodes) {
-    node.broker.advertise({ host: node.id, port });
+    node.broker.kafkaBrokers.advertise({ host: node.id, port });
     cluster.until(() => listOf(node).some((row) => row.endsWith(`${node.id}:${port}`)));
   }
   cluster.settle();
@@ -28,13 +28,14 @@ function advertise(cluster: SimCluster, nodes: readonly SimMember[], port = 9092
 
 test("nodes that advertise at the same time get different numbers, and all name the same leader", () => {
   const cluster = SimCluster.ready();
-  for (const node of cluster.nodes) node.broker.advertise({ host: node.id, port: 9092 });
+  for (const node of cluster.nodes)
+    node.broker.kafkaBrokers.advertise({ host: node.id, port: 9092 });
   cluster.until(() => cluster.nodes.every((node) => listOf(node).length === 3));
-  const { brokers, leaderId } = cluster.leader().broker.kafkaBrokers("");
+  const { brokers, leaderId } = cluster.leader().broker.kafkaBrokers.list("");
   expect(brokers.map(({ id }) => id)).toEqual([1, 2, 3]);
   expect(brokers.find(({ id }) => id === leaderId)?.nodeId).toBe(cluster.leader().id);
   for (const { broker } of cluster.nodes)
-    expect(broker.kafkaBrokers("")).toEqual({ brokers, leaderId });
+    expect(broker.kafkaBrokers.list("")).toEqual({ brokers, leaderId });
 
   const { lastIndex } = cluster.leader().replica.raft;
   advertise(cluster, cluster.nodes);
@@ -59,14 +60,14 @@ test("a removed node is not listed, and the next node does not get its number", 
   const leader = cluster.leader();
   const [kept, removed] = cluster.followers();
   advertise(cluster, [leader, kept, removed]);
-  cluster.good(leader.broker.removeNode(removed.id));
+  cluster.good(leader.broker.members.remove(removed.id));
   removed.powerLoss();
   cluster.settle();
   expect(listOf(kept)).toHaveLength(2);
   cluster.node(4).start();
   cluster.pass(2000);
   const added = { nodeId: "n4", address: "n4:7000", httpUrl: "http://n4", priority: 100 };
-  cluster.good(leader.broker.addNode(added));
+  cluster.good(leader.broker.members.add(added));
   cluster.settle();
   advertise(cluster, [cluster.node(4)]);
   expect(listOf(kept)).toEqual([`1 ${leader.id}:9092`, `2 ${kept.id}:9092`, "4 n4:9092"]);
@@ -89,9 +90,9 @@ test("a single node does not list the address that the log has from another clus
   ]);
   node.rest();
   expect([listOf(node), listOf(node, "a")]).toEqual([[], []]);
-  node.broker.advertise({ host: "copy", port: 9092 });
+  node.broker.kafkaBrokers.advertise({ host: "copy", port: 9092 });
   node.rest();
-  expect([listOf(node), node.broker.kafkaBrokers("").leaderId]).toEqual([["2 copy:9092"], 2]);
+  expect([listOf(node), node.broker.kafkaBrokers.list("").leaderId]).toEqual([["2 copy:9092"], 2]);
   expect(listOf(node, "a")).toEqual([]);
 });
 
@@ -99,32 +100,37 @@ test("a node is listed only for the listeners that it has now, under one number"
   const cluster = SimCluster.ready();
   const leader = cluster.leader();
   const [other] = cluster.nodes.filter((node) => node !== leader) as [SimMember];
-  leader.broker.advertise(named("leader", "a"));
+  leader.broker.kafkaBrokers.advertise(named("leader", "a"));
   cluster.until(() => listOf(leader, "a").length === 1);
-  other.broker.advertise(named("other", "a", "b"));
+  other.broker.kafkaBrokers.advertise(named("other", "a", "b"));
   cluster.until(() => cluster.nodes.every((node) => listOf(node, "b").length === 1));
   expect(["", "a", "b"].map((name) => listOf(other, name))).toEqual([
     [],
     ["1 a.leader:1", "2 a.other:1"],
     ["2 b.other:1"],
   ]);
-  expect(["a", "b"].map((name) => other.broker.kafkaBrokers(name).leaderId)).toEqual([1, -1]);
-  expect(other.broker.kafkaNumbers()).toMatchObject({
+  expect(["a", "b"].map((name) => other.broker.kafkaBrokers.list(name).leaderId)).toEqual([1, -1]);
+  expect(other.broker.kafkaBrokers.numbers()).toMatchObject({
     brokers: [{ id: 1 }, { id: 2 }],
     leaderId: 1,
   });
   cluster.pass(3000);
   const silent = cluster.nodes.find((node) => node !== leader && node !== other) as SimMember;
-  const missing = [leader, other, silent].map(({ broker }) => broker.missingListeners());
+  const missing = [leader, other, silent].map(({ broker }) =>
+    broker.kafkaBrokers.missingListeners(),
+  );
   expect(missing).toEqual([["b"], [], ["a", "b"]]);
 
   other.restart();
-  other.broker.advertise(named("moved", "a"));
+  other.broker.kafkaBrokers.advertise(named("moved", "a"));
   cluster.until(() => listOf(leader, "b").length === 0);
   expect(listOf(leader, "a")).toEqual(["1 a.leader:1", "2 a.moved:1"]);
-  expect(leader.broker.missingListeners()).toEqual([]);
+  expect(leader.broker.kafkaBrokers.missingListeners()).toEqual([]);
 
-  other.broker.advertise({ ...named("moved", "a"), host: "moved", port: 1 });
+  other.broker.kafkaBrokers.advertise({ ...named("moved", "a"), host: "moved", port: 1 });
   cluster.until(() => listOf(leader, "").length === 1);
-  expect([leader, silent].map(({ broker }) => broker.missingListeners())).toEqual([[""], ["a"]]);
+  expect([leader, silent].map(({ broker }) => broker.kafkaBrokers.missingListeners())).toEqual([
+    [""],
+    ["a"],
+  ]);
 });

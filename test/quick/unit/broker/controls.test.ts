@@ -73,7 +73,7 @@ describe("a topic", () => {
       expect(node.texts(topic, 4)).toEqual(["new"]);
       expect(node.replica.state.partitionCount).toBe(5);
     }
-    node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+    node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
     expect(node.replica.state.partitionCount).toBe(0);
   });
 
@@ -99,7 +99,7 @@ describe("a topic", () => {
     node.produce(old, "old", { idempotencyKey: "k" });
     const commit = { topic: "t", group: "g", partition: 0, offset: 0 };
     node.good(commitOne(node.broker, commit));
-    expect(node.good(node.broker.deleteTopic(node.broker.topic("t")!))).toEqual({
+    expect(node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!))).toEqual({
       deletedRecords: 1,
     });
     const fresh = node.topic("t");
@@ -116,19 +116,21 @@ describe("a topic", () => {
     const node = SimNode.ready(simDisk());
     const topic = node.topic("t");
     const before = node.send(topic, "before");
-    const deletion = node.broker.deleteTopic(node.broker.topic("t")!);
+    const deletion = node.broker.deletions.deleteTopic(node.broker.topic("t")!);
 
     expect(node.refusedProduce(topic, "late")).toBe("topic_not_found");
     expect(node.outcome(before)).toMatchObject({ firstOffset: 0 });
     expect(node.good(deletion)).toEqual({ deletedRecords: 1 });
-    expect(node.refusal(node.broker.deleteTopic({ id: topic, name: "t" }))).toBe("topic_not_found");
+    expect(node.refusal(node.broker.deletions.deleteTopic({ id: topic, name: "t" }))).toBe(
+      "topic_not_found",
+    );
   });
 
   test("ids are not reused, even if the newest topic was deleted", () => {
     let node = SimNode.ready(simDisk(), SMALL);
     const other = node.topic("other");
     const last = node.topic("last");
-    node.good(node.broker.deleteTopic(node.broker.topic("last")!));
+    node.good(node.broker.deletions.deleteTopic(node.broker.topic("last")!));
     node = viaBase(node, other);
 
     expect(node.topic("next")).toBeGreaterThan(last);
@@ -201,7 +203,7 @@ describe("a delete-before request", () => {
     for (const text of ["a", "b", "c"]) node.produce(topic, text);
     const request = { topic: "t", partition: 0, beforeOffset: 1000 };
 
-    expect(node.good(node.broker.deleteBefore(request))).toEqual({
+    expect(node.good(node.broker.deletions.deleteBefore(request))).toEqual({
       deletedCount: 3,
       freedBytes: 9,
     });
@@ -209,7 +211,11 @@ describe("a delete-before request", () => {
     expect(node.texts(topic)).toEqual(["d"]);
     node = node.crashed(SMALL);
     expect(node.texts(topic)).toEqual(["d"]);
-    expect(node.broker.partition(topic, 0)).toEqual({ startOffset: 3, nextOffset: 4, bytes: 3 });
+    expect(node.broker.records.range(topic, 0)).toEqual({
+      startOffset: 3,
+      nextOffset: 4,
+      bytes: 3,
+    });
   });
 
   test("never restores records, and returns the number of newly deleted ones", () => {
@@ -217,10 +223,11 @@ describe("a delete-before request", () => {
     const topic = node.topic("t");
     for (let i = 0; i < 10; i++) node.produce(topic, "x");
     const before = (beforeOffset: number) =>
-      node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset })).deletedCount;
+      node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset }))
+        .deletedCount;
 
     expect([before(4), before(2), before(6), before(0)]).toEqual([4, 0, 2, 0]);
-    expect(node.broker.partition(topic, 0).startOffset).toBe(6);
+    expect(node.broker.records.range(topic, 0).startOffset).toBe(6);
   });
 });
 
@@ -231,7 +238,7 @@ describe("a retention rule", () => {
     change: { ttlMs?: number; maxBytes?: number; partition?: number },
   ): void => {
     node.good(
-      node.broker.setRetention({
+      node.broker.controls.setRetention({
         topic,
         partition: change.partition,
         ttlMs: change.ttlMs,
@@ -286,7 +293,9 @@ describe("a retention rule", () => {
     const node = SimNode.ready(simDisk());
     node.topic("t");
     const refusal = (topic: string, partition?: number) =>
-      node.refusal(node.broker.setRetention({ topic, partition, ttlMs: 1, maxBytes: undefined }));
+      node.refusal(
+        node.broker.controls.setRetention({ topic, partition, ttlMs: 1, maxBytes: undefined }),
+      );
 
     expect(refusal("none")).toBe("topic_not_found");
     expect(refusal("t", 1)).toBe("partition_not_found");
@@ -304,7 +313,7 @@ describe("a retention rule", () => {
     node = node.restarted(SMALL);
     for (let i = 0; i < 3; i++) node.produce(topic, `new ${i}`);
     const pass = (maxAgeMs: number, maxBytes = 0): string[] => {
-      node.good(node.broker.collect({ maxAgeMs, maxBytes }));
+      node.good(node.broker.deletions.collect({ maxAgeMs, maxBytes }));
       return node.texts(topic);
     };
 
@@ -346,10 +355,10 @@ describe("a retention rule", () => {
     const node = SimNode.ready(simDisk(), SMALL);
     const topic = node.topic("t");
     for (let i = 0; i < 40; i++) node.produce(topic, new Uint8Array(4000));
-    const total = node.broker.partition(topic, 0).bytes;
+    const total = node.broker.records.range(topic, 0).bytes;
     const pass = (maxBytes: number): number => {
-      node.good(node.broker.collect({ maxAgeMs: 0, maxBytes }));
-      return node.broker.partition(topic, 0).bytes;
+      node.good(node.broker.deletions.collect({ maxAgeMs: 0, maxBytes }));
+      return node.broker.records.range(topic, 0).bytes;
     };
 
     expect(pass(total)).toBe(total);
@@ -372,10 +381,10 @@ describe("a retention rule", () => {
     retentionPass.tick(0);
     const files = node.replica.log.counts.segments;
     for (let i = 0; i < 5; i++) add();
-    expect(node.broker.partition(topic, 0).bytes).toBeGreaterThan(10_000);
+    expect(node.broker.records.range(topic, 0).bytes).toBeGreaterThan(10_000);
     while (node.replica.log.counts.segments === files) add();
 
-    expect(node.broker.partition(topic, 0).bytes).toBeLessThanOrEqual(10_000);
+    expect(node.broker.records.range(topic, 0).bytes).toBeLessThanOrEqual(10_000);
   });
 
   test("for a topic is applied once per second without a request", () => {
@@ -403,7 +412,7 @@ test("after a clean stop, the next start restores exactly the same state", () =>
     node.produce(topics[i % 2] ?? 0, new Uint8Array(3000 + i), { idempotencyKey: `k${i}` });
   }
   node.good(commitOne(node.broker, { topic: "a", group: "g", partition: 0, offset: 7 }));
-  node.good(node.broker.deleteBefore({ topic: "b", partition: 0, beforeOffset: 5 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "b", partition: 0, beforeOffset: 5 }));
   const stateOf = (): unknown =>
     [...node.replica.state.topics()].map((topic) => [
       topic.name,
@@ -475,7 +484,7 @@ test("delete-before can end after a gap, but not within it", () => {
   };
 
   const upTo = (beforeOffset: number) =>
-    node.wait(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
+    node.wait(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
 
   expect(upTo(1)).toMatchObject({ error: { code: "records_damaged", fields: { next_offset: 2 } } });
   expect(upTo(2)).toMatchObject({ value: { deletedCount: 2, freedBytes: 12 } });

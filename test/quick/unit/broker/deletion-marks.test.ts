@@ -15,19 +15,19 @@ function pass(node, ms) {
 /** Lets retention delete all that is older than a second, and then ends the rule. */
 function expire(node, ttlMs = 1000) {
   const rule = { topic: "t", partition: undefined, maxBytes: undefined };
-  node.good(node.broker.setRetention({ ...rule, ttlMs }));
+  node.good(node.broker.controls.setRetention({ ...rule, ttlMs }));
   pass(node, 2000);
   node.broker.retentionPass.start();
   for (let i = 0; i < 5; i++) node.rest();
-  node.good(node.broker.setRetention({ ...rule, ttlMs: 0 }));
+  node.good(node.broker.controls.setRetention({ ...rule, ttlMs: 0 }));
 }
 
 const write = (node, topic, ...keys) => keys.map((key) => node.produce(topic, "v", { key }));
 const deleteBefore = (node, beforeOffset) =>
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
 const stateOf = (node, topic) => ({
-  start: node.broker.partition(topic, 0).startOffset,
-  ...node.broker.deletionMarks(topic, 0),
+  start: node.broker.records.range(topic, 0).startOffset,
+  ...node.broker.records.deletionMarks(topic, 0),
 });
 
 test("an operator's deletion neither is a loss nor hides one, also after a restart", () => {
@@ -89,12 +89,14 @@ test.each([
     runFor(node, 60_000);
     if (!isPacked) write(node, topic, "kept");
     runFor(node, 5000);
-    expect(node.broker.localStart(topic, 0)).toBe(isPacked ? 7 : 6);
+    expect(node.broker.records.localStart(topic, 0)).toBe(isPacked ? 7 : 6);
     expect(node.replica.state.transactions.rangeCount).toBe(isPacked ? 0 : 1);
     // Whole packs expire without the bucket.
     if (!isPacked) store.objects.clear();
 
-    node.good(node.broker.setRetention({ topic: "t", partition: undefined, ttlMs: 150_000 }));
+    node.good(
+      node.broker.controls.setRetention({ topic: "t", partition: undefined, ttlMs: 150_000 }),
+    );
     runFor(node, 10_000);
 
     expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo: 2 });
@@ -132,7 +134,7 @@ function withOldPacks() {
   packAll(node);
   node.replica.writes.add(rangeRemoved({ topicId: topic, partition: 0 }, 2));
   runFor(node, 1000);
-  expect(node.broker.localStart(topic, 0)).toBe(6);
+  expect(node.broker.records.localStart(topic, 0)).toBe(6);
   expect(node.replica.state.transactions.rangeCount).toBe(0);
   return { node, topic, store };
 }
@@ -146,7 +148,7 @@ function upgraded(old) {
 }
 
 function retainFor(node, ttlMs) {
-  node.good(node.broker.setRetention({ topic: "t", partition: undefined, ttlMs }));
+  node.good(node.broker.controls.setRetention({ topic: "t", partition: undefined, ttlMs }));
   runFor(node, 10_000);
 }
 
@@ -159,7 +161,7 @@ test.each([
     act(node, topic) {
       abortIn(node, topic, "6");
       packAll(node);
-      expect(node.broker.localStart(topic, 0)).toBe(7);
+      expect(node.broker.records.localStart(topic, 0)).toBe(7);
     },
   },
 ])("forgotten aborted offsets at the end of old packs are no loss, before $later", (one) => {

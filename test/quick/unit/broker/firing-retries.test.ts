@@ -28,7 +28,7 @@ function failing(periodsMs: readonly number[], count: number): number[][] {
     } as const;
     return { op: "set", topic: QUEUE.topic, name, part, schedule } as const;
   });
-  node.broker.transact(1e6, { ...EMPTY_TRANSACTION, schedules }, () => undefined);
+  node.broker.transactions.transact(1e6, { ...EMPTY_TRANSACTION, schedules }, () => undefined);
   return Array.from({ length: count }, () => {
     const request = { ...QUEUE, limit: 1, leaseMs: undefined, isWaiting: true };
     const [{ offset, attempt, lease }] = node.good(
@@ -58,7 +58,7 @@ test("a retry that cannot be merged keeps its backoff", () => {
     record,
   };
   const schedules = [{ op: "set", topic: QUEUE.topic, name: "report", part: 0, schedule }];
-  jobs.node.broker.transact(1e6, { ...EMPTY_TRANSACTION, schedules }, () => undefined);
+  jobs.node.broker.transactions.transact(1e6, { ...EMPTY_TRANSACTION, schedules }, () => undefined);
   const lease = (isWaiting: boolean) => {
     const request = { ...QUEUE, limit: 1, leaseMs: undefined, isWaiting };
     return jobs.node.good(jobs.node.broker.queues.lease(request).leased).messages;

@@ -21,14 +21,14 @@ const committed = (node: SimNode, topic: number): readonly (readonly [number, nu
   ]);
 
 const commit = (node: SimNode, offsets: readonly (readonly [number, number])[]) =>
-  node.broker.commit({
+  node.broker.groupChanges.commit({
     topic: "t",
     group: "g",
     offsets: offsets.map(([partition, offset]) => ({ partition, offset })),
   });
 
 const reset = (node: SimNode, to: "earliest" | "latest" | number | number[], partition?: number) =>
-  node.broker.resetGroup({
+  node.broker.groupChanges.reset({
     topic: node.broker.topic("t")!,
     group: "g",
     partition,
@@ -124,7 +124,7 @@ describe("a reset", () => {
 
   test("is limited to the readable records, and can set each partition to its own offset", () => {
     const { node, topic } = filled();
-    node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 }));
+    node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 }));
     node.good(reset(node, [0, 9, 0]));
     expect(committed(node, topic)).toEqual([
       [0, 0],
@@ -142,7 +142,9 @@ describe("a reset", () => {
   test("changes nothing as a dry run", () => {
     const { node, topic } = filled();
     const place = { topic: { id: topic, name: "t" }, group: "g", partition: undefined };
-    const moved = node.good(node.broker.resetGroup({ ...place, to: "latest", isDryRun: true }));
+    const moved = node.good(
+      node.broker.groupChanges.reset({ ...place, to: "latest", isDryRun: true }),
+    );
     expect(moved[0]).toEqual({ partition: 0, committedOffset: 2, previousOffset: undefined });
     expect(committed(node, topic)).toEqual([]);
   });

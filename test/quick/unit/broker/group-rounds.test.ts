@@ -61,7 +61,7 @@ test("the memory of thousands of groups is freed when they are deleted", () => {
   expect(groups.size).toBe(50);
   expect(groups.memoryBytes).toBeLessThan(before + 20_000);
 
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   node.rest();
   expect(groups.memoryBytes).toBeLessThan(before + 20_000);
 });
@@ -106,7 +106,7 @@ test("metrics have every group at once, and deleted records do not count as lag"
     ]);
   commit("production", 0);
   expect(lags()).toEqual([["production", 99]]);
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 100 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 100 }));
   expect(lags()).toEqual([["production", 0]]);
 
   node.produce(topic, "unread");
@@ -127,7 +127,9 @@ test("by default an idle group expires only if no reader could miss it, and a pr
     ["emptied", "done", 1],
   ] as const)
     node.good(commitOne(node.broker, { topic, group, partition: 0, offset }));
-  node.good(node.broker.deleteBefore({ topic: "emptied", partition: 0, beforeOffset: 2 }));
+  node.good(
+    node.broker.deletions.deleteBefore({ topic: "emptied", partition: 0, beforeOffset: 2 }),
+  );
   const pass = (days: number) => {
     node.clock.pass(days * 24 * HOUR_MS);
     node.rest();

@@ -205,7 +205,7 @@ test("the metadata of positions is limited, and a full table still takes metadat
   expect(granted(commit(OUTSIDER, position(-1)))).toEqual([undefined]);
   expect(granted(commit(OUTSIDER, position(4, long, 1)))).toEqual([undefined]);
   expect(groups.positions("g")).toEqual([position(4, long, 1)]);
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   expect(node.broker.replica.state.groups.notes.bytes).toBe(0);
 });
 

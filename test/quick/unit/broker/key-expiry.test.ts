@@ -37,7 +37,7 @@ function outcomesOf(parts: Partial<Transaction>): string[] {
     } as const;
     let done: TransactionOutcome | undefined;
     node.clock.creepMs = 1;
-    node.broker.transact(WAITER, transaction, (outcome) => {
+    node.broker.transactions.transact(WAITER, transaction, (outcome) => {
       done = outcome;
     });
     node.clock.creepMs = 0;

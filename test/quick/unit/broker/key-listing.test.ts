@@ -21,7 +21,7 @@ function list(
   while (first !== undefined) {
     const count = keys.length;
     const walked = kv.walkedKeys;
-    const step = node.broker.listKeys({ namespace: "n", first, isAfter }, ({ key }) => {
+    const step = node.broker.keyReads.list({ namespace: "n", first, isAfter }, ({ key }) => {
       if (keys.length === limit) return false;
       keys.push(decodeText(key));
       return true;

@@ -17,7 +17,7 @@ function send(node: SimNode, fields: Partial<EncodedBatch>): number {
   batch.body = new Uint8Array(values.reduce((sum, v) => sum + recordSize(-1, -1, v.length), 0));
   values.reduce((at, v) => putRecord(batch.body, at, undefined, undefined, v, 0, v.length), 0);
   lastWaiter += 1;
-  const refused = node.broker.produceEncoded(lastWaiter, batch);
+  const refused = node.broker.encoded.produce(lastWaiter, batch);
   if (refused !== undefined) node.outcomes.set(lastWaiter, { refused });
   return lastWaiter;
 }
@@ -91,7 +91,7 @@ test("a repeated batch is not answered before its first copy is committed", () =
   const node = start();
   send(node, {});
   node.outcome(send(node, {}));
-  expect(node.broker.partition(1, 0).nextOffset).toBe(1);
+  expect(node.broker.records.range(1, 0).nextOffset).toBe(1);
 });
 
 test("a batch that cannot be stored is refused by name, and leaves the sequence as it was", () => {
@@ -113,7 +113,7 @@ test("producers are known after a crash, from the log and from a base, and go wi
   expect(answers(node, { sequence: 1, count: 2 }, { sequence: 5 })).toEqual([
     ...["again 1", "out_of_sequence"],
   ]);
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   expect(node.replica.state.producers.size).toBe(0);
   expect(throughBase(node).replica.state.producers.size).toBe(0);
 });
@@ -154,13 +154,15 @@ test("the time lead of a partition is a power of two that only grows", () => {
   let node = start(SMALL);
   const ahead = (ms: number) => ({ producerId: -1, eventMsMax: node.broker.now() + ms });
   answers(node, ahead(-DAY_MS), ahead(1000));
-  expect(node.broker.timeLead(1, 0)).toBe(1000);
+  expect(node.broker.producer.leads.of(1, 0)).toBe(1000);
   WAYS["in flight"](node, ahead(9000), ahead(3000));
   answers(node, ahead(5000));
   node = throughBase(node);
-  expect([node.broker.timeLead(1, 0), node.broker.timeLead(1, 1)]).toEqual([16_384, 1000]);
+  expect([node.broker.producer.leads.of(1, 0), node.broker.producer.leads.of(1, 1)]).toEqual([
+    16_384, 1000,
+  ]);
   expect(answers(node, ahead(3_600_001), ahead(3_600_000))).toEqual(["event_time_ahead", 5]);
-  expect(node.broker.timeLead(1, 0)).toBe(2 ** 22);
+  expect(node.broker.producer.leads.of(1, 0)).toBe(2 ** 22);
 });
 
 test("the broker is backlogged while more than the limit is unapplied", () => {

@@ -38,7 +38,7 @@ describe("an idempotency key", () => {
 
     const again = stored(node.outcome(node.send(topic, "keyed", { idempotencyKey: "k" })));
     expect(again).toMatchObject({ firstOffset: 0, duplicate: 1 });
-    expect(node.broker.partition(topic, 0).nextOffset).toBe(31);
+    expect(node.broker.records.range(topic, 0).nextOffset).toBe(31);
   });
 
   test("with other content is reported as such, whether the first record is still in progress or stored", () => {
@@ -220,7 +220,7 @@ describe("a disk", () => {
     expect(again.duplicate).toBe(1);
     expect(node.broker.status().readOnly).toBe(true);
     const request = { topic: "t", partition: 0, beforeOffset: 1 };
-    expect(node.good(node.broker.deleteBefore(request)).deletedCount).toBe(1);
+    expect(node.good(node.broker.deletions.deleteBefore(request)).deletedCount).toBe(1);
     disk.files.freeBytesLimit = 8 << 20;
     node.until(() => !node.broker.status().readOnly);
     expect(node.produce(topic, "after")).toBe(1);
@@ -282,5 +282,5 @@ test("the key counts for each record of a batch: a batch that is too large for a
 
   expect(node.refusedProduce(topic, body, { ranges, count, key })).toBe("payload_too_large");
   node.outcome(node.send(topic, body, { ranges, count }));
-  expect(node.broker.partition(topic, 0).nextOffset).toBe(count);
+  expect(node.broker.records.range(topic, 0).nextOffset).toBe(count);
 });

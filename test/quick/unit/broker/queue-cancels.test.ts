@@ -103,7 +103,9 @@ test("a cancelled job replaces no other", () => {
 test("a cancelled job is not lost with its record", () => {
   const jobs = queueOf("abcd");
   cancel(jobs, 1);
-  jobs.node.good(jobs.node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 3 }));
+  jobs.node.good(
+    jobs.node.broker.deletions.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 3 }),
+  );
 
   expect([drain(jobs), jobs.status().lost]).toEqual([[3], 2]);
 });

@@ -10,13 +10,13 @@ const TOMORROW = encodeHeaders([["delay-ms", "86400000"]]);
 
 function expire({ node }: Jobs): void {
   const rule = { topic: "jobs", partition: undefined, ttlMs: 1000, maxBytes: undefined };
-  node.good(node.broker.setRetention(rule));
+  node.good(node.broker.controls.setRetention(rule));
   node.clock.pass(5000);
   node.broker.retentionPass.start();
   node.rest();
 }
 
-const startOf = (jobs: Jobs): number => jobs.node.broker.partition(jobs.topicId, 0).startOffset;
+const startOf = (jobs: Jobs): number => jobs.node.broker.records.range(jobs.topicId, 0).startOffset;
 
 test("jobs that retention deletes are counted without a worker, seen or not, and free their key", () => {
   const jobs = new Jobs({ isOrderedByKey: true });

@@ -75,7 +75,11 @@ describe.each<[string, (jobs: Jobs) => void]>([
     outage(jobs);
     const rest = { idempotencyKey: undefined, expect: [], produce: [], commit: [], kv: [] };
     const settle = [{ ...QUEUE, lease }];
-    jobs.node.broker.transact(1000, { ...rest, settle, ack: "configured" }, () => undefined);
+    jobs.node.broker.transactions.transact(
+      1000,
+      { ...rest, settle, ack: "configured" },
+      () => undefined,
+    );
     expect(jobs.node.outcome(1000)).not.toHaveProperty("refused");
   });
 

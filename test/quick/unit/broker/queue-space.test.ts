@@ -131,7 +131,12 @@ describe("a queue with retain", () => {
   function retaining(ttlMs: number, maxBytes: number): Jobs {
     const jobs = new Jobs({ isRetaining: true }, 2, undefined, { limits });
     jobs.node.good(
-      jobs.node.broker.setRetention({ topic: "jobs", partition: undefined, ttlMs, maxBytes }),
+      jobs.node.broker.controls.setRetention({
+        topic: "jobs",
+        partition: undefined,
+        ttlMs,
+        maxBytes,
+      }),
     );
     put(jobs, 10);
     return jobs;

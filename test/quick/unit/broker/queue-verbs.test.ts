@@ -71,7 +71,9 @@ describe("a queue without a dead-letter topic", () => {
     );
     expect(jobs.offsets()).toEqual([1]);
 
-    jobs.node.good(jobs.node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1 }));
+    jobs.node.good(
+      jobs.node.broker.deletions.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1 }),
+    );
     jobs.node.until(() => jobs.status().deadKept === 0);
 
     expect(jobs.status()).toMatchObject({ dead: 0, deadKept: 0, lost: 0 });

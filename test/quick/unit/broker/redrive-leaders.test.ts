@@ -21,7 +21,7 @@ const redrive = ({ broker }: SimMember, only: LetterFilter) =>
   broker.queues.resend({ topic: "dead", max: 10, only, mayWrite: () => true });
 
 function handTo(cluster: SimCluster, to: SimMember): void {
-  cluster.good(cluster.leader().broker.transferLeadership(to.id));
+  cluster.good(cluster.leader().broker.handOver.request(to.id));
   cluster.until(() => to.replica.isLeading);
 }
 
@@ -72,7 +72,7 @@ test("a redrive that waits to create the marks of letters leaves those of anothe
   const { cluster, old, sent, endRead } = slowRedrive("dead", second);
   cluster.isolate(old);
   // This request waits for a quorum, and the creation of the marks waits behind it.
-  void old.broker.deleteTopic({ id: 0, name: "nothing" });
+  void old.broker.deletions.deleteTopic({ id: 0, name: "nothing" });
   endRead();
   cluster.pass(1);
   old.isUp = false;
@@ -98,7 +98,7 @@ test.each(["dead", "jobs"])(
   "a redrive whose topic is deleted while it reads %s ends, and the next one runs",
   (slow) => {
     const { cluster, old, sent, endRead } = slowRedrive(slow, {});
-    cluster.good(old.broker.deleteTopic(old.broker.topic("dead")!));
+    cluster.good(old.broker.deletions.deleteTopic(old.broker.topic("dead")!));
 
     endRead();
 

@@ -33,7 +33,7 @@ function addQueue({ node }: Jobs, topic: string, group: string, deadLetter = "")
 
 const recordAt = ({ node }: Jobs, topic: string, offset: number) => {
   const { key, headers, value, isNull, eventTimeMs } = node.wait(
-    readRecord((asked) => node.broker.read(asked), node.broker.topic(topic)!.id, 0, offset),
+    readRecord((asked) => node.broker.records.read(asked), node.broker.topic(topic)!.id, 0, offset),
   )!;
   const { bytes, flags } = headers;
   const list = headerListOf({ bytes, flags, headersStart: 0, headersEnd: bytes.length });
@@ -41,7 +41,7 @@ const recordAt = ({ node }: Jobs, topic: string, offset: number) => {
 };
 
 const deleteAll = ({ node }: Jobs) =>
-  node.good(node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1e6 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1e6 }));
 
 test("another queue of the topic does not get a redriven job again", () => {
   const jobs = new Jobs({ deadLetter: "dead" });
@@ -63,7 +63,7 @@ test("a job that died in two queues comes back to both, also if one's copy takes
   jobs.put("order");
   finish(jobs, "reject");
   finish(jobs, "reject", other);
-  node.good(node.broker.deleteTopic(node.broker.topic("jobs")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("jobs")!));
   node.good(node.broker.createTopic({ name: "jobs", partitions: 1 }));
   for (const { group } of [QUEUE, other]) addQueue(jobs, "jobs", group, "dead");
 
@@ -129,7 +129,7 @@ test("a letter and its copy keep a null value, the event time, and null, binary 
   finish(jobs, "ack", other);
   finish(jobs, "reject");
   expect(recordAt(jobs, "dead", 0)).toMatchObject({ isNull: true, eventTimeMs });
-  expect(jobs.node.broker.timeLead(jobs.node.broker.topic("dead")!.id, 0)).toBe(65_536);
+  expect(jobs.node.broker.producer.leads.of(jobs.node.broker.topic("dead")!.id, 0)).toBe(65_536);
   deleteAll(jobs);
 
   expect(redrive(jobs)).toMatchObject({ redriven: 1, copied: 1 });
@@ -170,7 +170,7 @@ test("a letter is believed only if its queue names the dead-letter topic, and a 
   const gone = addQueue(jobs, "old", "g", "dead");
   node.produce(old, "job");
   finish(jobs, "reject", gone);
-  node.good(node.broker.deleteTopic(node.broker.topic("old")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("old")!));
   const origin = { topic: "payments", group: "g", partition: "0", offset: "0" };
   const headers = encodeHeaders(
     Object.entries(origin).map(([name, value]) => [`origin_${name}`, value]),

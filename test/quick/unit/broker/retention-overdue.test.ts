@@ -7,7 +7,12 @@ test("records that retention has not deleted in time are reported as overdue unt
   const node = SimNode.ready(simDisk());
   const topic = node.topic("t");
   node.good(
-    node.broker.setRetention({ topic: "t", partition: undefined, ttlMs: 1000, maxBytes: 0 }),
+    node.broker.controls.setRetention({
+      topic: "t",
+      partition: undefined,
+      ttlMs: 1000,
+      maxBytes: 0,
+    }),
   );
   node.produce(topic, "x");
   const { retentionPass } = node.broker;

@@ -42,7 +42,9 @@ test.each([
   const node = SimNode.ready(simDisk());
   const topic = node.topic("t");
   const set = (...change: [string, string]) =>
-    node.broker.configureTopics([{ name: "t", changesOf: () => succeed(new Map([change])) }]);
+    node.broker.topicChanges.configure([
+      { name: "t", changesOf: () => succeed(new Map([change])) },
+    ]);
   for (const text of ["a", "b", "c"]) node.produce(topic, text, { key: text });
   node.good(set(limit, tight));
   node.rest();

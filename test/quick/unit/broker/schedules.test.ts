@@ -42,7 +42,7 @@ class Scene {
   change(...schedules: ScheduleChange[]): boolean | string | undefined {
     let isChanged: boolean | undefined;
     const waiter = waiters++;
-    const refused = this.node.broker.transact(
+    const refused = this.node.broker.transactions.transact(
       waiter,
       { ...EMPTY_TRANSACTION, schedules },
       (done) => {
@@ -82,8 +82,8 @@ class Scene {
       maxBytes: 1 << 20,
     };
     const [cursor, times] = [new RecordCursor(), [] as number[]];
-    while (request.offset < this.node.broker.partition(this.id, 0).nextOffset) {
-      for (const slice of this.node.wait(this.node.broker.read(request)).slices)
+    while (request.offset < this.node.broker.records.range(this.id, 0).nextOffset) {
+      for (const slice of this.node.wait(this.node.broker.records.read(request)).slices)
         for (cursor.open(slice).skipTo(request.offset); cursor.next(); )
           times.push(timeOf(cursor) - fromMs);
       request.offset = times.length;
@@ -249,7 +249,7 @@ test("the pause of a timer does not pass to a recurring schedule of its name", (
 test("the largest record that a topic accepts also fires with the previous due time", () => {
   const scene = new Scene();
   const changesOf = () => succeed(new Map([["max.message.bytes", "1500"]]));
-  scene.node.good(scene.node.broker.configureTopics([{ name: "t", changesOf }]));
+  scene.node.good(scene.node.broker.topicChanges.configure([{ name: "t", changesOf }]));
   let bytes = 1500;
   while (scene.set(EVERY_SECOND, { record: recordOf("v".repeat(bytes)) }) !== true) bytes--;
   scene.pass(2200);
@@ -313,7 +313,7 @@ test("the memory of a deleted topic's timers is freed in steps", () => {
   scene.change(...Array.from({ length: 200 }, (_, i) => setting("t", `${i}`, timing)));
   const bytes = schedules.memoryBytes;
 
-  scene.node.good(scene.node.broker.deleteTopic({ id: scene.id, name: "t" }));
+  scene.node.good(scene.node.broker.deletions.deleteTopic({ id: scene.id, name: "t" }));
 
   expect(schedules.size).toBe(0);
   expect(schedules.memoryBytes).toBeGreaterThan(bytes / 2);
@@ -334,7 +334,7 @@ test("a refused firing stays due and is a problem, until the cause is gone", () 
   };
   const limit = (bytes: string) => {
     const changesOf = () => succeed(new Map([["max.message.bytes", bytes]]));
-    scene.node.good(broker.configureTopics([{ name: "t", changesOf }]));
+    scene.node.good(broker.topicChanges.configure([{ name: "t", changesOf }]));
   };
   const timing = { kind: "at", atMs: scene.now + 3000 } as const;
   scene.set(timing, { record: recordOf("v".repeat(2000)) });
@@ -365,9 +365,9 @@ test("a flood of due timers in one topic does not delay another topic", () => {
   scene.pass(1300);
 
   expect(scene.fired(atMs)).toEqual([100]);
-  expect(scene.node.broker.partition(flood, 0).nextOffset).toBeLessThan(100);
+  expect(scene.node.broker.records.range(flood, 0).nextOffset).toBeLessThan(100);
   scene.pass(6000);
-  expect(scene.node.broker.partition(flood, 0).nextOffset).toBe(900);
+  expect(scene.node.broker.records.range(flood, 0).nextOffset).toBe(900);
 });
 
 test("at the limit of memory, a transaction can replace one timer with another", () => {
@@ -452,7 +452,7 @@ test("a request reads the usage of scopes once, and looks at a bounded number of
   // The timers that one request shrinks are still unapplied when the next one arrives.
   const work = [100, 200, 300, 400].map((from) => {
     const transaction = { ...EMPTY_TRANSACTION, schedules: timers(from, 9) };
-    const refused = broker.transact(waiters++, transaction, () => {});
+    const refused = broker.transactions.transact(waiters++, transaction, () => {});
     const counts = [refused, usage.mock.calls.length, looks.mock.calls.length <= 20];
     for (const spy of [usage, looks]) spy.mockClear();
     return counts;
@@ -461,7 +461,7 @@ test("a request reads the usage of scopes once, and looks at a bounded number of
 
   expect(work).toEqual(Array(4).fill([undefined, 1, true]));
   const large = { ...EMPTY_TRANSACTION, schedules: timers(500, 12) };
-  const send = () => broker.transact(waiters++, large, () => {})?.message;
+  const send = () => broker.transactions.transact(waiters++, large, () => {})?.message;
   expect([send(), send()]).toEqual([expect.stringContaining("repeat the request"), undefined]);
 });
 
@@ -474,7 +474,7 @@ test("the table is full from 93 fired timers, and takes 96", () => {
   const gone = { id: scene.node.topic("gone"), name: "gone" };
   for (let i = 0; i < 5; i++) set("gone", i);
   scene.pass(150);
-  scene.node.good(scene.node.broker.deleteTopic(gone));
+  scene.node.good(scene.node.broker.deletions.deleteTopic(gone));
 
   const full: boolean[] = [];
   while (full.length < 200 && set("t", full.length) === true) {

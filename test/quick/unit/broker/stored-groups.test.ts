@@ -238,7 +238,7 @@ test("no rows remain of a deleted group, a forgotten one, or the members of a de
 
   form(node, node.broker, "b");
   node.good(ask(node.broker, topicId, "w").confirmed);
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   expect(rowBytes(node)).toBeGreaterThan(0);
   for (const ms of [SESSION_MS, 600_000]) pass(node, ms);
   expect([rowBytes(node), rowBytes(node.restarted())]).toEqual([0, 0]);
@@ -274,7 +274,8 @@ test("an HTTP member keeps its partitions, and commits the page of the last lead
   const next = heir();
   expect(ask(next, topicId, "v").partitions).toEqual([]);
   const offsets = [{ partition: 0, offset: 0 }];
-  const commit = () => next.commit({ topic: "t", group: "h", member: "w", generation, offsets });
+  const commit = () =>
+    next.groupChanges.commit({ topic: "t", group: "h", member: "w", generation, offsets });
   expect(cluster.good(commit())).toEqual([{ committedOffset: 0, isIgnored: false }]);
   cluster.good(next.groupMembers.leave({ topic: "t", group: "h", member: "w" }));
   expect(ask(next, topicId, "v").partitions).toEqual([0, 1]);

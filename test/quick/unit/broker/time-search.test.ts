@@ -30,12 +30,14 @@ test.each([1, 2, 3, 4])("finds the first record at or after any time, seed %i", 
     node.clock.pass(prng.below(40));
     const offset = node.produce(topic, new Uint8Array(prng.below(3000)), { partition });
     const { slices } = node.wait(
-      node.broker.read({ topicId: topic, partition, offset, maxRecords: 1, maxBytes: 1 }),
+      node.broker.records.read({ topicId: topic, partition, offset, maxRecords: 1, maxBytes: 1 }),
     );
     times[partition]?.push(slices.at(-1)?.timestampMs ?? 0);
   }
   const deleted = prng.below(times[0]?.length ?? 0);
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: deleted }));
+  node.good(
+    node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: deleted }),
+  );
   node.rest();
   node = node.restarted(SMALL);
   expect(node.replica.log.segments.size).toBeGreaterThan(2);

@@ -12,7 +12,7 @@ const settingsOf = (settings: Record<string, string>) => new Map(Object.entries(
 
 const configure = (node: SimNode, name: string, settings: Record<string, string>) =>
   node.good(
-    node.broker.configureTopics([{ name, changesOf: () => succeed(settingsOf(settings)) }]),
+    node.broker.topicChanges.configure([{ name, changesOf: () => succeed(settingsOf(settings)) }]),
   );
 
 test("the topics of a request go into one entry, and a refused one does not stop the others", () => {
@@ -26,7 +26,7 @@ test("the topics of a request go into one entry, and a refused one does not stop
   ];
   const idsOf = (isDryRun: boolean) =>
     node
-      .good(node.broker.createTopics(requests, isDryRun))
+      .good(node.broker.topicChanges.create(requests, isDryRun))
       .map((one) => one.ok && one.value.topicId);
 
   expect([idsOf(true), node.broker.topic("a")]).toEqual([[1, false, 2, 1], undefined]);
@@ -51,13 +51,17 @@ const timed = (eventTimeMs: number) => ({
 function sendBatch(node: SimNode, topicId: number, eventTimeMs: number) {
   const records = [{ ...timed(eventTimeMs), idempotencyKey: undefined }];
   const rest = { source: encodeText(""), valueBytesMax: 9, idempotencyKey: undefined };
-  return node.broker.produceBatch(1e6, { topicId, records, ack: "configured", ...rest }, () => 0);
+  return node.broker.batches.produce(
+    1e6,
+    { topicId, records, ack: "configured", ...rest },
+    () => 0,
+  );
 }
 
 function sendTransaction(node: SimNode, eventTimeMs: number): number {
   const produce = [{ topic: "t", ...timed(eventTimeMs) }];
   const rest = { idempotencyKey: undefined, expect: [], commit: [], kv: [], settle: [] };
-  node.broker.transact(2e6, { produce, ack: "configured", ...rest }, () => 0);
+  node.broker.transactions.transact(2e6, { produce, ack: "configured", ...rest }, () => 0);
   return 2e6;
 }
 
@@ -67,12 +71,12 @@ test("an event time raises the time lead on every way in", () => {
   const { broker } = node;
 
   node.produce(topicId, "v", { traits: traitsOf(false, false, broker.now() + 8000) });
-  expect(broker.timeLead(topicId, 0)).toBe(2 ** 13);
+  expect(broker.producer.leads.of(topicId, 0)).toBe(2 ** 13);
   sendBatch(node, topicId, broker.now() + 60_000);
   node.outcome(1e6);
-  expect(broker.timeLead(topicId, 0)).toBe(2 ** 16);
+  expect(broker.producer.leads.of(topicId, 0)).toBe(2 ** 16);
   node.outcome(sendTransaction(node, broker.now() + 1_000_000));
-  expect(broker.timeLead(topicId, 0)).toBe(2 ** 20);
+  expect(broker.producer.leads.of(topicId, 0)).toBe(2 ** 20);
 });
 
 test("a record of a batch is refused or has its time lead, also if its event time reaches the limit meanwhile", () => {
@@ -87,10 +91,12 @@ test("a record of a batch is refused or has its time lead, also if its event tim
     }));
     const rest = { source: encodeText(""), valueBytesMax: 9, idempotencyKey: undefined };
     node.clock.creepMs = 1;
-    node.broker.produceBatch(1e6, { topicId, records, ack: "configured", ...rest }, () => 0);
+    node.broker.batches.produce(1e6, { topicId, records, ack: "configured", ...rest }, () => 0);
     node.clock.creepMs = 0;
     node.outcome(1e6);
-    outcomes.add(`${node.texts(topicId).length} stored, lead ${node.broker.timeLead(topicId, 0)}`);
+    outcomes.add(
+      `${node.texts(topicId).length} stored, lead ${node.broker.producer.leads.of(topicId, 0)}`,
+    );
   }
 
   expect([...outcomes]).toEqual([`2 stored, lead ${2 ** 22}`, "1 stored, lead 1000"]);
@@ -105,13 +111,15 @@ test.each([
   const topicId = node.topic("t");
   configure(node, "t", settings);
   node.produce(topicId, "v", { key: "k" });
-  node.good(node.broker.setRetention({ topic: "*", partition: undefined, ttlMs: 1, maxBytes: 0 }));
+  node.good(
+    node.broker.controls.setRetention({ topic: "*", partition: undefined, ttlMs: 1, maxBytes: 0 }),
+  );
   node.clock.pass(1000);
 
   node.broker.compact();
   node.rest();
 
-  expect(node.broker.partition(topicId, 0).startOffset).toBe(count);
+  expect(node.broker.records.range(topicId, 0).startOffset).toBe(count);
 });
 
 test("a message that the dead-letter topic refuses stays, and the queue says why", () => {
@@ -144,7 +152,7 @@ test("a topic cannot be compacted while it has a queue, takes dead letters or is
   ];
 
   expect(configure(node, "jobs", COMPACT)).toMatchObject([refusedFor("has the work queue g")]);
-  expect(node.good(node.broker.createTopics(requests))).toMatchObject([
+  expect(node.good(node.broker.topicChanges.create(requests))).toMatchObject([
     refusedFor("dead letters"),
     refusedFor("in memory"),
   ]);

@@ -9,7 +9,11 @@ type Acks = { topic: string; group: string; lease: string }[];
 
 function send({ node }: Jobs, waiter: number, settle: Acks): void {
   const rest = { idempotencyKey: undefined, expect: [], produce: [], commit: [], kv: [] };
-  node.broker.transact(waiter, { settle, ack: "configured", ...rest }, () => undefined);
+  node.broker.transactions.transact(
+    waiter,
+    { settle, ack: "configured", ...rest },
+    () => undefined,
+  );
 }
 
 function acknowledge(jobs: Jobs, settle: Acks) {

@@ -22,7 +22,7 @@ test("a search by time finds the offset in each of many packed partitions", () =
   // Only sealed segments are packed.
   for (let i = 0; i < 8; i++) node.produce(topicId, "x".repeat(8000));
   startTiering(node, {}, { coldWaitsMax: PARTITIONS / 2, packBytesMin: 0 });
-  node.until(() => partitions.every((at) => node.broker.isCold(topicId, at, at % 3)));
+  node.until(() => partitions.every((at) => node.broker.records.isCold(topicId, at, at % 3)));
 
   const search = node.broker.findTime(topicId, partitions, timeMs);
   while (!search.isDone) node.wait(search.step());

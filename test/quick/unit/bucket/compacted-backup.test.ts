@@ -55,7 +55,7 @@ function backedUpNode() {
   };
   const topic = node.topic("t");
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-  node.good(broker.configureTopics([{ name: "t", changesOf }]));
+  node.good(broker.topicChanges.configure([{ name: "t", changesOf }]));
   runFor(node, 2000);
   for (const text of ["old", "new"]) node.produce(topic, text, { key: "k" });
   return { node, store };

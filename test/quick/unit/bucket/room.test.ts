@@ -37,7 +37,7 @@ test.each([
   for (let i = 0; i < 30; i++) cluster.produce(topic, noise);
   const { broker, disk } = cluster.leader();
   disk.files.freeBytesLimit = (free - 450) * KIB;
-  cluster.good(broker.deleteTopic({ name: "t", id: topic }));
+  cluster.good(broker.deletions.deleteTopic({ name: "t", id: topic }));
   cluster.pass(5000);
   expect(countOf(world, "checkpoint_stored") - before).toBe(checkpoints);
 });

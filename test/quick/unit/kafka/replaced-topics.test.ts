@@ -1,7 +1,7 @@
 // Requests of Kafka's clients whose topic is replaced while they wait.
 
 import { expect, spyOn, test } from "bun:test";
-import type { BrokerApi } from "../../../../src/engine/broker/mod.ts";
+import type { Broker } from "../../../../src/engine/broker/mod.ts";
 import { DELETE_TOPICS } from "../../../../src/server/kafka/admin/topics.ts";
 import type { Call } from "../../../../src/server/kafka/api.ts";
 import { CODE } from "../../../../src/server/kafka/codes.ts";
@@ -10,7 +10,7 @@ import { ADMIN_GRANT } from "../../../support/grant.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 /** A request of a client with all rights. */
-function callOn(broker: BrokerApi) {
+function callOn(broker: Broker) {
   const call = {
     broker,
     grant: ADMIN_GRANT,
@@ -35,9 +35,9 @@ test.each(["its turn", "an earlier topic of the request"])(
     const names = awaited === "its turn" ? ["t"] : ["earlier", "t"];
     const topics = names.map((name) => ({ name: null, id: topicIdOf(broker, node.topic(name)) }));
     node.rest();
-    const deleteTopic = broker.deleteTopic.bind(broker);
-    broker.deleteTopic = (...first) => {
-      broker.deleteTopic = deleteTopic;
+    const deleteTopic = broker.deletions.deleteTopic.bind(broker.deletions);
+    broker.deletions.deleteTopic = (...first) => {
+      broker.deletions.deleteTopic = deleteTopic;
       void deleteTopic(broker.topic("t")!);
       void broker.createTopic({ name: "t", partitions: 2 });
       return deleteTopic(...first);

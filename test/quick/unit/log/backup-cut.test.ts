@@ -63,9 +63,9 @@ test.each(["commit", "abort", "delete-before", "deletion"])(
     compact();
     const before = replica.appliedIndex;
 
-    if (cause === "deletion") node.good(broker.deleteTopic({ id: topic, name: "t" }));
+    if (cause === "deletion") node.good(broker.deletions.deleteTopic({ id: topic, name: "t" }));
     else if (cause === "delete-before")
-      node.good(broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 }));
+      node.good(broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 }));
     else producer.end(cause === "commit");
     expect(backupTo(before)).not.toThrow();
     compact();

@@ -32,7 +32,7 @@ const stored = (pieces: readonly Uint8Array[]): StoredBackup => {
 };
 
 function taken(node: SimNode, skipsDamage: boolean): StoredBackup {
-  const begun = node.broker.backup({ skipsDamage });
+  const begun = node.broker.backups.open({ skipsDamage });
   if (!begun.ok) throw new Error(`Refused: ${begun.error.code}`);
   const pieces: Uint8Array[] = [];
   for (let piece = node.wait(begun.value.next()); piece; piece = node.wait(begun.value.next()))
@@ -49,8 +49,8 @@ function written(mergeBytesMin: number): SimNode {
     node.produce(topic, `record ${i}.`.padEnd(2000, "."), { partition: i % 2 });
     node.produce(gone, "gone".padEnd(3000, "."));
   }
-  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
-  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 7 }));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
+  node.good(node.broker.deletions.deleteBefore({ topic: "t", partition: 0, beforeOffset: 7 }));
   node.rest();
   return node;
 }
@@ -163,9 +163,9 @@ test("a backup notices damage in a file that is reclaimed before it is sent", ()
     return bytes;
   };
   const name = files.list().find((each) => bytesOf(each).includes("record 40.")) ?? "";
-  const stream = node.good(Promise.resolve(node.broker.backup()));
+  const stream = node.good(Promise.resolve(node.broker.backups.open()));
   files.write(name, bytesOf(name).indexOf("record 40."), Uint8Array.of(0));
-  node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
   node.broker.compact();
   node.until(() => node.replica.log.firstIndex > 100);
   node.rest();

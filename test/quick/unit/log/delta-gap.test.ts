@@ -12,7 +12,7 @@ test.each([[[0]], [[1]], [[2]], [[0, 2]]])(
     for (let i = 0; i < 150; i++) first.transactKeys([`key ${i}`, "v".repeat(1000)]);
     first.rest();
     const { files } = first.disk;
-    const keysOf = ({ broker }) => [...broker.namespaces()];
+    const keysOf = ({ broker }) => [...broker.keyReads.namespaces()];
     const before = keysOf(first);
     const deltas = files
       .list()

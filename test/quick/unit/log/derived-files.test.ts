@@ -135,8 +135,8 @@ test("the delta of another segment is not merged", () => {
   maintain(node);
 
   expect(scene.said("delta_rebuilt")).toEqual([named("delta")]);
-  const { bytes } = node.broker.partition(topic, 0);
-  expect(node.crashed({ limits }).broker.partition(topic, 0).bytes).toBe(bytes);
+  const { bytes } = node.broker.records.range(topic, 0);
+  expect(node.crashed({ limits }).broker.records.range(topic, 0).bytes).toBe(bytes);
 });
 
 test("beside a damaged segment an index stays as it is, and the segment is reported", () => {

@@ -126,7 +126,7 @@ test("a running node neither merges nor backs up another cluster's base, and its
   const job = { sequence: 99, clusterId, baseSequence: base.sequence, deltaSequences: [] };
   expect(() => mergeBase(files, job)).toThrow("belongs to cluster");
 
-  const stream = node.broker.backup().value;
+  const stream = node.broker.backups.open().value;
   while (stream.damage() === undefined && node.wait(stream.next()) !== undefined);
   expect(stream.damage()?.message).toContain("belongs to cluster");
   stream.close();

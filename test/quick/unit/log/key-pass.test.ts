@@ -24,7 +24,7 @@ test("a pass spares the records that are written after compaction was turned off
   const [topic, other] = [node.topic("t"), node.topic("other")];
   const setPolicy = (policy: string) => {
     const changesOf = () => succeed(new Map([["cleanup.policy", policy]]));
-    node.good(broker.configureTopics([{ name: "t", changesOf }]));
+    node.good(broker.topicChanges.configure([{ name: "t", changesOf }]));
   };
   for (let i = 0; i < FIRST_RECORDS; i++) node.produce(topic, LARGE, { key: `${i}` });
   node.produce(other, LARGE);
@@ -41,7 +41,7 @@ test("a pass spares the records that are written after compaction was turned off
   }
   node.rest();
   // The pass's last file is now merged with newer ones.
-  node.good(broker.deleteTopic(broker.topic("other")!));
+  node.good(broker.deletions.deleteTopic(broker.topic("other")!));
   expect(replica.log.keys.probe.passes).toBe(0);
   node.until(() => replica.log.keys.probe.passes === 1);
 
@@ -54,7 +54,7 @@ test("the key map does not grow with the records that earlier passes have remove
   const { broker, replica } = node;
   const topic = node.topic("t");
   const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
-  node.good(broker.configureTopics([{ name: "t", changesOf }]));
+  node.good(broker.topicChanges.configure([{ name: "t", changesOf }]));
   const sizes = Array.from({ length: 8 }, () => {
     for (let i = 0; i < 200; i++) node.send(topic, "old", { key: "0" });
     for (let i = 0; i < 40; i++) node.produce(topic, "x".repeat(200), { key: `${i}` });

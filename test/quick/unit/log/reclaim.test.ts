@@ -26,9 +26,9 @@ function pass(node: SimNode, times: number): void {
 /** Fills `segments` segments with records of a topic, then deletes all these records except the last. */
 function waste(node: SimNode, topic: number, segments: number): void {
   for (let i = 0; i < segments * 8; i += 1) node.produce(topic, new Uint8Array(8000));
-  const { nextOffset } = node.broker.partition(topic, 0);
+  const { nextOffset } = node.broker.records.range(topic, 0);
   const request = { topic: "flow", partition: 0, beforeOffset: nextOffset - 1 };
-  node.good(node.broker.deleteBefore(request));
+  node.good(node.broker.deletions.deleteBefore(request));
   pass(node, 20);
 }
 
@@ -87,7 +87,7 @@ test("a segment with many remaining records is not rewritten", () => {
     node.produce(flow, new Uint8Array(3000));
     node.produce(kept, new Uint8Array(5000).fill(i));
   }
-  node.good(node.broker.deleteBefore({ topic: "flow", partition: 0, beforeOffset: 40 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "flow", partition: 0, beforeOffset: 40 }));
   node.broker.compact();
   pass(node, 30);
 
@@ -183,7 +183,9 @@ describe("work that waits for the disk", () => {
     }
     node.rest();
     const reclaim = (): void => {
-      node.good(node.broker.deleteBefore({ topic: "flow", partition: 0, beforeOffset: 27 }));
+      node.good(
+        node.broker.deletions.deleteBefore({ topic: "flow", partition: 0, beforeOffset: 27 }),
+      );
       node.broker.compact();
       pass(node, 20);
       expect(node.replica.log.counts.archives).toBeGreaterThan(0);
@@ -210,7 +212,7 @@ describe("work that waits for the disk", () => {
     const { node, flow, reclaim } = filled();
     const { slices, startOffset } = around(
       node,
-      () => node.broker.read({ ...range, topicId: flow }),
+      () => node.broker.records.read({ ...range, topicId: flow }),
       reclaim,
     );
 
@@ -220,7 +222,11 @@ describe("work that waits for the disk", () => {
 
   test("the next read does not continue in a segment that is reclaimed meanwhile", () => {
     const { node, kept, reclaim } = filled();
-    void around(node, () => node.broker.read({ ...range, topicId: kept, maxRecords: 1 }), reclaim);
+    void around(
+      node,
+      () => node.broker.records.read({ ...range, topicId: kept, maxRecords: 1 }),
+      reclaim,
+    );
 
     expect(node.values(kept, 0, 1)).toHaveLength(39);
   });
@@ -241,7 +247,15 @@ test("a read can begin in the last batch of one that has ended in the next segme
   node.rest();
   const offsetsFrom = (offset: number): number[] =>
     node
-      .wait(node.broker.read({ topicId, partition: 0, offset, maxRecords: 20, maxBytes: 1 << 20 }))
+      .wait(
+        node.broker.records.read({
+          topicId,
+          partition: 0,
+          offset,
+          maxRecords: 20,
+          maxBytes: 1 << 20,
+        }),
+      )
       .slices.map(({ baseOffset }) => baseOffset);
   // Damage ends the read before its first record of the second segment.
   const sequence = node.replica.log.segments.all()[1]?.sequence ?? 0;

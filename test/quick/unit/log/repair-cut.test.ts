@@ -99,7 +99,7 @@ test("the commands are for the topics that existed last, also those that the rel
     () => node.topic("unnamed"),
     () => {
       node.produce(2, "saved");
-      node.good(node.broker.deleteTopic(node.broker.topic("t")));
+      node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")));
       write(node, rule(node.topic("t"), ALL, 9e9));
     },
   );
@@ -121,7 +121,7 @@ test("a lost deletion shows by the next topic of that name, and topics without a
 
   const [report] = cut(
     node,
-    () => node.good(node.broker.deleteTopic(node.broker.topic("t"))),
+    () => node.good(node.broker.deletions.deleteTopic(node.broker.topic("t"))),
     () => node.topic("t"),
   );
 
@@ -200,7 +200,9 @@ test("a group whose later commits are lost does not expire as idle", () => {
   const node = newNode();
   const group = encodeText("g");
   node.produce(node.topic("t"), "read");
-  node.good(node.broker.resetGroup({ topic: node.broker.topic("t"), group: "g", to: "latest" }));
+  node.good(
+    node.broker.groupChanges.reset({ topic: node.broker.topic("t"), group: "g", to: "latest" }),
+  );
 
   const [, next] = cut(node, () => node.produce(1, "lost"));
   next.clock.pass(61_000);

@@ -21,7 +21,7 @@ function deposed() {
     cluster.pass(5);
   }
   const before = old.replica.raft.lastIndex;
-  void old.broker.deleteTopic(old.broker.topic("t")!);
+  void old.broker.deletions.deleteTopic(old.broker.topic("t")!);
   cluster.until(() => old.replica.log.syncedIndex > before);
   cluster.until(() => cluster.followers().length > 0 && !old.replica.isLeading);
   cluster.until(() => cluster.live().some(({ replica }) => replica.isLeading));
@@ -65,10 +65,10 @@ test("an export shows no replaced record when the next segment is gone", () => {
 test("a repair without the manifest brings no replaced entry back", () => {
   const { cluster, topic, old, files } = deposed();
   // Only a node without peers can be repaired.
-  cluster.good(cluster.leader().broker.transferLeadership(old.id));
+  cluster.good(cluster.leader().broker.handOver.request(old.id));
   cluster.until(() => old.replica.isLeading);
   for (const other of cluster.nodes.filter((node) => node !== old)) {
-    cluster.good(old.broker.removeNode(other.id));
+    cluster.good(old.broker.members.remove(other.id));
     other.kill();
   }
   cluster.pass(1000);

@@ -56,8 +56,8 @@ test("without space, whatever needs a new entry is refused at once", () => {
   runFor(node, 3000);
   const all = { namespace: "n", first: new Uint8Array(0), isAfter: false };
 
-  expect(node.refusal(broker.readKey("n", Buffer.from("k")))).toBe("disk_full");
-  expect(node.refusal(broker.listKeys(all, () => true))).toBe("disk_full");
+  expect(node.refusal(broker.keyReads.read("n", Buffer.from("k")))).toBe("disk_full");
+  expect(node.refusal(broker.keyReads.list(all, () => true))).toBe("disk_full");
   expect(node.refusedProduce(rocket.topicId, "x")).toBe("disk_full");
   expect(node.transactKeys(["k"])).toMatchObject({ refused: { code: "disk_full" } });
   expect(broker.writeGate("new")?.code).toBe("disk_full");

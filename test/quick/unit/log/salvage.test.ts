@@ -42,8 +42,8 @@ function written(): { readonly node: SimNode; readonly expected: readonly string
     node.produce(kept, `kept ${i}`.padEnd(900, "."), { partition: i % 2 });
     node.produce(gone, "gone".padEnd(3000, "."));
   }
-  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
-  node.good(node.broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 7 }));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
+  node.good(node.broker.deletions.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 7 }));
   node.rest();
   const expected = Array.from({ length: 60 }, (_, i) => ({ partition: i % 2, offset: i >> 1, i }))
     .filter(({ partition, offset }) => partition === 1 || offset >= 7)
@@ -114,7 +114,7 @@ test("a deleted topic stays deleted when only the base tells that", () => {
   fill();
   const files = node.disk.files;
   const active = nameOf(node.replica.log.segments.active);
-  node.good(node.broker.deleteTopic(node.broker.topic("gone")!));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("gone")!));
   fill();
   // Reclaiming replaces such a segment by an archive, which has no commands.
   files.remove(active);

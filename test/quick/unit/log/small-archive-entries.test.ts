@@ -15,7 +15,7 @@ test("a read of one byte from an archive with the smallest entries finds no dama
   node.until(() => node.replica.log.reclaimer.sorter.probe.segments > 0);
 
   const request = { topicId, partition: 1, offset: 0, maxRecords: 1, maxBytes: 1 };
-  const values = node.wait(node.broker.read(request)).slices.map((slice) => {
+  const values = node.wait(node.broker.records.read(request)).slices.map((slice) => {
     const cursor = new RecordCursor().open(slice);
     cursor.next();
     return Buffer.from(slice.bytes.subarray(cursor.valueStart, cursor.valueEnd)).toString();

@@ -30,20 +30,22 @@ test("records and committed offsets are the same as those of the node", () => {
     const old = node.topic("t", 2);
     node.produce(old, "of an older topic of that name");
     node.good(commitOne(node.broker, { topic: "t", group: "old", partition: 0, offset: 0 }));
-    node.good(node.broker.deleteTopic(node.broker.topic("t")!));
+    node.good(node.broker.deletions.deleteTopic(node.broker.topic("t")!));
     const topic = node.topic("t", 2);
     const groups = ["a", "b", "c"];
     for (let i = 0; i < 300; i++) {
       const partition = prng.below(2);
       node.produce(topic, `${i}`.padEnd(1 + prng.below(3000), "."), { partition });
       const group = groups[prng.below(3)] as string;
-      const { nextOffset } = node.broker.partition(topic, partition);
+      const { nextOffset } = node.broker.records.range(topic, partition);
       const offset = prng.below(nextOffset + 1);
       if (prng.below(3) === 0)
         node.wait(commitOne(node.broker, { topic: "t", group, partition, offset }));
       if (prng.below(40) === 0) node.wait(node.broker.deleteGroup({ topic: "t", group }));
       if (prng.below(50) === 0)
-        node.good(node.broker.deleteBefore({ topic: "t", partition, beforeOffset: offset }));
+        node.good(
+          node.broker.deletions.deleteBefore({ topic: "t", partition, beforeOffset: offset }),
+        );
       if (prng.below(50) === 0) node.rest();
     }
 

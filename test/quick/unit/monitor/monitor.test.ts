@@ -86,7 +86,7 @@ test("a queue's problems: no worker, dropped jobs and lost jobs, each for an hou
   );
   const settlements = messages.map(({ lease }) => ({ kind: "reject" as const, lease, reason: "" }));
   node.good(queues.settle({ ...place, settlements }));
-  node.good(node.broker.deleteBefore({ topic: "mail", partition: 0, beforeOffset: 3 }));
+  node.good(node.broker.deletions.deleteBefore({ topic: "mail", partition: 0, beforeOffset: 3 }));
   node.until(() => [...queues.statuses()][0]?.lost === 2);
   pass(3000);
   expect(said()).toEqual([

@@ -69,7 +69,7 @@ test("a deposed leader confirms the writes that the next one commits, and claims
 
 /** Hands over leadership to a node. */
 function handTo(cluster: SimCluster, to: SimMember): void {
-  cluster.good(cluster.leader().broker.transferLeadership(to.id));
+  cluster.good(cluster.leader().broker.handOver.request(to.id));
   cluster.until(() => to.replica.isLeading);
 }
 
@@ -270,8 +270,13 @@ test("a leader that cannot confirm its leadership does not refuse requests based
   const create = { partitions: 2, mode: "sealed" as const, ttlMs: 0, maxBytes: 0 };
   const answers: Promise<Result<unknown, Refusal>>[] = [
     broker.createTopic({ name: "t", ...create }),
-    broker.deleteTopic({ id: 0, name: "nothing" }),
-    broker.setRetention({ topic: "nothing", partition: undefined, ttlMs: 1, maxBytes: undefined }),
+    broker.deletions.deleteTopic({ id: 0, name: "nothing" }),
+    broker.controls.setRetention({
+      topic: "nothing",
+      partition: undefined,
+      ttlMs: 1,
+      maxBytes: undefined,
+    }),
     commitOne(broker, { topic: "t", group: "g", partition: 0, offset: 5 }),
     commitOne(broker, { topic: "nothing", group: "g", partition: 0, offset: 0 }),
   ];
@@ -315,10 +320,10 @@ test("a deposed leader that is elected again does not refuse a request based on 
 test("a requested retention pass does not succeed on a leader that is deposed meanwhile", () => {
   const { cluster, topic, old } = cutOff();
 
-  const collected = cluster.wait(old.broker.collect({ maxAgeMs: 1, maxBytes: 0 }));
+  const collected = cluster.wait(old.broker.deletions.collect({ maxAgeMs: 1, maxBytes: 0 }));
 
   expect(collected).toMatchObject({ ok: false, error: { code: "not_leader" } });
-  expect(next(cluster, old).broker.partition(topic, 0).startOffset).toBe(0);
+  expect(next(cluster, old).broker.records.range(topic, 0).startOffset).toBe(0);
 });
 
 test("a leader that can confirm its leadership refuses requests based on the committed state", () => {
@@ -335,7 +340,7 @@ test("a leader that can confirm its leadership refuses requests based on the com
   });
   expect(leader.synced(stored)).toEqual([1]);
   expect(cluster.refusal(leader.broker.createTopic(create))).toBe("topic_exists");
-  expect(cluster.refusal(leader.broker.deleteTopic({ id: 0, name: "nothing" }))).toBe(
+  expect(cluster.refusal(leader.broker.deletions.deleteTopic({ id: 0, name: "nothing" }))).toBe(
     "topic_not_found",
   );
 });

@@ -21,7 +21,7 @@ test("a leader hands over leadership on request, immediately, and no write is lo
   const [to] = cluster.followers();
   const waiters = Array.from({ length: 10 }, (_, i) => old.send(topic, `${i}`));
   const asked = cluster.nowMs;
-  const answer = old.broker.transferLeadership(to.id);
+  const answer = old.broker.handOver.request(to.id);
   cluster.until(() => old.broker.writeGate() !== undefined);
   const during = old.send(topic, "during");
   cluster.until(() => to.replica.isLeading);
@@ -48,7 +48,7 @@ test("a leader under load hands over leadership to the requested node, and every
       // Leave the last writes pending, so they are not in the leader's log yet. With odd seeds, all writes stay pending.
       if (seed % 2 === 0 && i < 25) cluster.pass(1);
     }
-    cluster.good(old.broker.transferLeadership(to.id));
+    cluster.good(old.broker.handOver.request(to.id));
     for (const waiter of waiters) old.stored(waiter);
     cluster.until(() => to.replica.isLeading);
 
@@ -64,7 +64,7 @@ test("a handover to an unreachable node times out, and the leader stays leader",
   const [to] = cluster.followers();
   cluster.isolate(to);
 
-  expect(cluster.refusal(leader.broker.transferLeadership(to.id))).toBe("timeout");
+  expect(cluster.refusal(leader.broker.handOver.request(to.id))).toBe("timeout");
   expect(leader.replica.isLeading).toBe(true);
   leader.stored(leader.send(topic, "x"));
 });
@@ -77,10 +77,10 @@ test("leadership is handed over only to voters, and only one handover runs at a 
   cluster.leader().send(cluster.topic("t"), "x");
   cluster.until(() => first.replica.raft.lastIndex > first.replica.log.syncedIndex);
 
-  expect(cluster.refusal(broker.transferLeadership("n9"))).toBe("not_found");
-  const waiting = broker.transferLeadership(first.id);
+  expect(cluster.refusal(broker.handOver.request("n9"))).toBe("not_found");
+  const waiting = broker.handOver.request(first.id);
   expect(["change_in_progress", "not_leader"]).toContain(
-    cluster.refusal(broker.transferLeadership(second.id)),
+    cluster.refusal(broker.handOver.request(second.id)),
   );
   first.disk.isStalled = false;
   cluster.good(waiting);
@@ -230,7 +230,7 @@ test("writes go on while a successor with a hung disk fails its proof", () => {
   const [hung] = cluster.followers();
   cluster.settle();
   hung.pace.isStalled = true;
-  const answer = leader.broker.transferLeadership(hung.id);
+  const answer = leader.broker.handOver.request(hung.id);
   for (let i = 0; i < 30; i++) {
     leader.stored(leader.send(topic, "x"));
     cluster.pass(100);
@@ -244,7 +244,7 @@ test("writes go on while a successor with a hung disk fails its proof", () => {
 test("a transfer does not succeed if another node is elected", () => {
   const { cluster, leader } = clusterWithTopic();
   const [to] = cluster.followers();
-  const answer = leader.broker.transferLeadership(to.id);
+  const answer = leader.broker.handOver.request(to.id);
   cluster.until(() => leader.replica.raft.role !== "leader");
   to.kill();
   expect(cluster.wait(answer).error.message).toMatch(/was elected instead/);

@@ -26,7 +26,7 @@ const aheadMs = (cluster: SimCluster, node: SimMember): number =>
   (timesOf(node).at(-1) ?? 0) - (cluster.node(1).clock.wallMs() - cluster.node(1).wallSkewMs);
 
 function handTo(cluster: SimCluster, to: SimMember): void {
-  if (!to.replica.isLeading) cluster.good(cluster.leader().broker.transferLeadership(to.id));
+  if (!to.replica.isLeading) cluster.good(cluster.leader().broker.handOver.request(to.id));
   cluster.until(() => to.replica.isLeading);
 }
 

@@ -55,7 +55,9 @@ test("a lone voter does not raise the feature level above that of its learner", 
   const cluster = SimCluster.ready({ voters: 1, spares: 1, featureLevels });
   const voter = cluster.leader();
   cluster.node(2).start();
-  cluster.good(voter.broker.addNode({ nodeId: "n2", address: "n2:7000", httpUrl: "http://n2" }));
+  cluster.good(
+    voter.broker.members.add({ nodeId: "n2", address: "n2:7000", httpUrl: "http://n2" }),
+  );
   cluster.settle();
   featureLevels[voter.id] = FEATURE_LEVEL;
   voter.restart();

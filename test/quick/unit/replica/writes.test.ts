@@ -96,7 +96,7 @@ test.each<[string, (node: SimNode) => unknown]>([
     "a batch",
     ({ broker }) => {
       const records = [{ ...RECORD, ...PLAIN, partition: 0 }];
-      broker.produceBatch(
+      broker.batches.produce(
         9,
         { ...PLAIN, topicId: 1, records, source: X, valueBytesMax: 9 },
         () => undefined,
@@ -106,7 +106,7 @@ test.each<[string, (node: SimNode) => unknown]>([
   [
     "an encoded batch",
     ({ broker }) =>
-      broker.produceEncoded(9, {
+      broker.encoded.produce(9, {
         ...emptyEncodedBatch(),
         topicId: 1,
         count: 1,

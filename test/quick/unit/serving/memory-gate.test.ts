@@ -6,7 +6,6 @@ import { loadConfig } from "../../../../src/base/config/mod.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { silentLogger } from "../../../../src/base/lib/runtime/logger.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
-import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { unpackBody } from "../../../../src/server/http/body/read-body.ts";
 import { readTransaction } from "../../../../src/server/http/body/transaction-reader.ts";
 import { QueryBody } from "../../../../src/server/http/schemas/streams.ts";
@@ -21,6 +20,7 @@ import { MemoryGate } from "../../../../src/server/serving/memory-gate.ts";
 import { PUBLIC_GRANT, Serving } from "../../../../src/server/serving/mod.ts";
 import { KAFKA_ENV, requestFrame } from "../../../support/kafka.ts";
 import { subscriptionOf } from "../../../support/kafka-consumer-bytes.ts";
+import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const MIB = 1 << 20;
 const nothing = (): void => undefined;
@@ -208,7 +208,7 @@ test("a transaction asks for memory before a value with many items, not before a
   expect(asked(Array(50_000).fill(0))).toHaveLength(1);
 });
 
-/** A listener without sockets or a log, whose room for requests is taken. */
+/** A listener without sockets, of a node that does not lead yet, whose room for requests is taken. */
 function fullListener() {
   const loaded = loadConfig({
     argv: [],
@@ -217,7 +217,8 @@ function fullListener() {
   });
   if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
   const { config } = loaded.value;
-  const serving = new Serving(config, WAITING_BROKER, undefined as never, silentLogger);
+  const serving = new Serving(config, undefined as never, silentLogger);
+  serving.liveBroker = new SimNode(simDisk()).broker;
   serving.shares.pool.requestBytes = () => 4 * MIB;
   const { memoryGate } = serving;
   memoryGate.headroomBytes = () => 32 * MIB - memoryGate.heldBytes;

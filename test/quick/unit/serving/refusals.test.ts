@@ -7,7 +7,7 @@ function watched() {
   const world = { nowMs: 0, end: 0, lines: [] };
   const broker = {
     topic: (name) => (name.startsWith("t") ? { id: 1, partitions: 2, mode: "sealed" } : undefined),
-    writtenOffset: () => world.end,
+    records: { writtenOffset: () => world.end },
   };
   const logger = { warn: (_event, fields) => world.lines.push(fields) };
   const refusals = new Refusals(

@@ -193,7 +193,9 @@ export class IncomingRequests {
     const rest = this.#open.get(number)?.rest;
     if (rest === undefined) return;
     try {
-      const { done, value } = await rest.read();
+      let { done, value } = await rest.read();
+      // The HTTP thread asks for more only when it has had something to send.
+      while (value?.length === 0) ({ done, value } = await rest.read());
       if (done) this.#open.delete(number);
       this.#write(TO_HTTP.piece, [number, Number(!done)], value);
     } catch {

@@ -32,6 +32,16 @@ test("the threads start although a tick came before the node listened", async ()
   expect(node.http.probe.threads).toBe(2);
 });
 
+test("a streamed reply whose last chunk is empty ends", async () => {
+  await using node = await startHttpNode({ RF_HTTP_THREADS: "2" });
+
+  for (let round = 0; round < 10; round++)
+    for (const path of ["/metrics", "/metrics_ha", "/metrics_all"]) {
+      const reply = await call(node.url + path, { signal: AbortSignal.timeout(20_000) });
+      expect(await reply.text()).toContain("# TYPE");
+    }
+});
+
 test("bodies and replies that are larger than the shared memory are transferred completely", async () => {
   await using node = await startHttpNode({ RF_HTTP_THREADS: "2" });
   const topic = `${node.url}/broker/topics/t`;

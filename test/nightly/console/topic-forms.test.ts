@@ -123,6 +123,13 @@ describe.if(hasTools("chromium"))("the forms of the console's topics, in Chromiu
       await asks("The topic has no records of that age.");
       await page.getByLabel("Keep records for").fill("1 ms");
       await asks("The topic has up to 7 records of that age.");
+      await page.route("**/broker/topics/aging", async (route) => {
+        const json = await (await route.fetch()).json();
+        json.partition_details[0].open_transaction = { held_records: 50 };
+        await route.fulfill({ json });
+      });
+      await api("/broker/groups/aging/work", { mode: "queue" }, "PUT");
+      await asks("until the jobs have ended. The topic has up to 57 records of that age.");
       await page.getByLabel("Most per partition").fill("250 B");
       const { topics } = await api("/broker/topics?brief=1");
       const { bytes } = topics.find(({ topic }) => topic === "aging");

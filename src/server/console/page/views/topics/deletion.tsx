@@ -6,11 +6,11 @@ import { go } from "../../address.ts";
 import { counted, recordsIn } from "../../format.ts";
 import { allGroups } from "../../groups.ts";
 import { named } from "../../names.ts";
-import { ask, askAll, type Fields, path } from "../../node.ts";
+import { ask, askAll, path } from "../../node.ts";
 import { Action } from "../../parts/action.tsx";
 import { Card } from "../../parts/layout.tsx";
 import { useMay } from "../../rights.ts";
-import { recordsOf } from "./partitions.tsx";
+import { recordsOf, unreadableIn } from "./partitions.tsx";
 
 const LIST = new Intl.ListFormat("en-GB");
 
@@ -22,10 +22,8 @@ async function lossesOf(topic: string): Promise<string> {
     askAll<QueueInfo>("/broker/queues", "queues"),
     askAll(`${route}/schedules`, "schedules"),
   ]);
-  const total = shown.partition_details.reduce(
-    (sum: number, one: Fields) => sum + recordsOf(one) + (one.open_transaction?.held_records ?? 0),
-    0,
-  );
+  const records: number[] = shown.partition_details.map(recordsOf);
+  const total = records.reduce((sum, count) => sum + count, unreadableIn(shown.partition_details));
   const lost = LIST.format([
     recordsIn(total),
     counted(groups.length, "group"),

@@ -19,6 +19,10 @@ export const recordsOf = ({
   aborted = 0,
 }: Fields): number => next - start - aborted;
 
+/** The number of offsets behind open transactions. No page counts them yet, but a deletion takes them too. */
+export const unreadableIn = (partitions: readonly Fields[]): number =>
+  partitions.reduce((sum, one) => sum + (one.open_transaction?.held_records ?? 0), 0);
+
 const offsetsBefore = (partition: Fields, offset: number): number =>
   partition === undefined
     ? 0

@@ -4,11 +4,13 @@ import type { VNode } from "preact";
 import type { Call } from "../../../../../client/mod.ts";
 import { counted, inWords, recordsIn, size } from "../../format.ts";
 import { named } from "../../names.ts";
-import { ask, type Fields, path, withJson } from "../../node.ts";
+import { ask, askAll, type Fields, path, withJson } from "../../node.ts";
 import { Form, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
+import type { QueueInfo } from "../../replies.ts";
 import { Deletion } from "./deletion.tsx";
+import { unreadableIn } from "./partitions.tsx";
 import {
   inEffect,
   isCompacting,
@@ -32,13 +34,19 @@ const AGE_S_MAX = 999_999_999;
 /** What a limit deletes, and how much of that the topic has now. */
 async function lossOf({ topic }: Fields, limit: Limit, value: number): Promise<string> {
   const route = path`/broker/topics/${topic}`;
-  const deleted = `are deleted from ${named(topic)} at once, and also if a group has not read them.`;
+  const [{ partition_details: partitions }, queues] = await Promise.all([
+    ask({ path: route }),
+    askAll<QueueInfo>("/broker/queues", "queues"),
+  ]);
+  const isHeld = queues.some((queue) => queue.topic === topic && queue.retain);
+  const held = isHeld ? " Its queues keep theirs until the jobs have ended." : "";
+  const deleted = `are deleted from ${named(topic)} at once, and also if a group has not read them.${held}`;
   if (limit === "ttl_ms") {
     const age = `${Math.min(value / 1000, AGE_S_MAX)}s`;
     const { older } = await ask({ path: `${route}/messages?order=oldest&limit=1&time=${age}` });
-    return `Records older than ${inWords(value)} ${deleted} The topic has ${recordsIn(older)} of that age.`;
+    return `Records older than ${inWords(value)} ${deleted} The topic has ${recordsIn(older + unreadableIn(partitions))} of that age.`;
   }
-  const excesses: number[] = (await ask({ path: route })).partition_details
+  const excesses: number[] = partitions
     .map(({ bytes }: Fields) => bytes - value)
     .filter((excess: number) => excess > 0);
   const total = excesses.reduce((sum, excess) => sum + excess, 0);

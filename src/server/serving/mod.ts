@@ -48,7 +48,14 @@ export {
 export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES } from "./memory-gate.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { Claim, Permit, Use } from "./permits.ts";
-export { Overtaken, outcomeOf, type PinnedSet, PinnedTopic, type SetRead } from "./pinned-topic.ts";
+export {
+  Overtaken,
+  outcomeOf,
+  type PinnedSet,
+  PinnedTopic,
+  resultOf,
+  type SetRead,
+} from "./pinned-topic.ts";
 export { type ReaderClass, readerClassFor, readerClassOf } from "./poll-scheduler.ts";
 export { readChunk } from "./query-records.ts";
 export { setQueue } from "./queue-creation.ts";

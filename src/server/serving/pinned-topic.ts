@@ -51,6 +51,12 @@ export const outcomeOf = <T>(task: Promise<T>): Promise<Result<T, Refusal>> =>
     throw error;
   });
 
+/** Like `outcomeOf`, for a task that has refusals of its own. */
+export const resultOf = <T>(
+  task: () => Result<T, Refusal> | Promise<Result<T, Refusal>>,
+): Promise<Result<T, Refusal>> =>
+  outcomeOf(Promise.try(task)).then((outcome) => (outcome.ok ? outcome.value : outcome));
+
 /** A topic, bound to the broker in which it was found. A request may keep it across any wait. */
 export class PinnedTopic implements TopicView {
   readonly id: number;

@@ -11,6 +11,7 @@ import {
   type PinnedTopic,
   readChunk,
   readGate,
+  resultOf,
 } from "../../serving/mod.ts";
 import { ChunkedReply } from "../reply/chunked-reply.ts";
 import type { Call, Outcome } from "../route.ts";
@@ -116,7 +117,7 @@ async function answer(
   }
   const gate = readGate(services) ?? (consistency ? undefined : services.broker.staleGate());
   if (gate !== undefined) return reply.fail(gate);
-  const opened = await outcomeOf(Promise.try(open)).then((one) => (one.ok ? one.value : one));
+  const opened = await resultOf(open);
   if (!opened.ok) return reply.fail(opened.error);
   const send: QueryHost["send"] = (piece, coverage) => reply.send(piece, headersOf(coverage));
   const ending = await run(services, call, { ...opened.value, timeMsMax, send });
@@ -133,7 +134,7 @@ function run(
   let schemas: PinnedTopic | undefined;
   const host: QueryHost = {
     // A refusal, unlike an error, keeps the process, and reaches a client that already has a part of the reply.
-    tables: (names) => outcomeOf(tables(names)).then((found) => (found.ok ? found.value : found)),
+    tables: (names) => resultOf(() => tables(names)),
     schemas: () => {
       const found = findSchemas(services, grant);
       if (!found.ok) return found;

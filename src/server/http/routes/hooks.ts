@@ -7,7 +7,7 @@ import { type Hook, limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { type ErrorCode, refuse } from "../../../base/model/errors.ts";
 import type { HookEvent, Received } from "../../../engine/broker/mod.ts";
-import { createOnDemand, LARGE_BYTES, outcomeOf, SLIGHT_BYTES } from "../../serving/mod.ts";
+import { createOnDemand, LARGE_BYTES, resultOf, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { LEADER_CHANGED } from "../errors.ts";
 import { FORWARDED_BY } from "../forward/heads.ts";
 import { guarded } from "../guarded.ts";
@@ -156,8 +156,7 @@ async function attempt(
   request: Request,
   event: HookEvent,
 ): Promise<Received> {
-  const stored = await outcomeOf(store(services, event));
-  const received = stored.ok ? stored.value : stored;
+  const received = await resultOf(() => store(services, event));
   if (received.ok || received.error.code !== "redirect_to_leader") return received;
   const reply = await services.forwarder?.insist(received.error, request, event.record.value);
   const said: unknown = await reply?.json().catch(() => undefined);

@@ -9,7 +9,7 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { KeyChange, KeyChangesFound } from "../../../engine/broker/mod.ts";
-import { outcomeOf, readGate } from "../../serving/mod.ts";
+import { outcomeOf, readGate, resultOf } from "../../serving/mod.ts";
 import { claimOf } from "../access.ts";
 import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
@@ -38,7 +38,7 @@ export async function watchKeys(
   call: Call,
   asked: WatchRequest,
 ): Promise<Outcome> {
-  return retryLater(call.request, await open(services, call, asked));
+  return retryLater(call.request, await resultOf(() => open(services, call, asked)));
 }
 
 function open(services: HttpServices, call: Call, asked: WatchRequest): Outcome | Promise<Outcome> {

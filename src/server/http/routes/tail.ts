@@ -13,6 +13,7 @@ import {
   partitionsOf,
   readerClassFor,
   readGate,
+  resultOf,
   sinceOf,
 } from "../../serving/mod.ts";
 import { claimOf } from "../access.ts";
@@ -118,6 +119,15 @@ async function tail(
   path: Path,
   query: Query,
 ): Promise<Outcome> {
+  return retryLater(call.request, await resultOf(() => open(services, call, path, query)));
+}
+
+async function open(
+  services: HttpServices,
+  call: Call,
+  path: Path,
+  query: Query,
+): Promise<Outcome> {
   const { encoding } = query;
   const hasEnd = query.until !== undefined;
   const wantsEvents = call.request.headers.get("accept")?.includes(TYPES.events) === true;
@@ -129,15 +139,17 @@ async function tail(
   const caughtUp = hasEnd
     ? await services.broker.readBarrier(services.config.writeTimeoutMs)
     : undefined;
-  if (caughtUp?.ok === false) return retryLater(call.request, caughtUp);
-  await services.pollScheduler.take(readerClassFor(services.broker, path.topic, path.partition));
+  if (caughtUp?.ok === false) return caughtUp;
+  await services.pollScheduler.take(
+    readerClassFor(services.liveBroker, path.topic, path.partition),
+  );
   const hasStart = (query.offset ?? query.since ?? query.since_ms) !== undefined;
   const from = hasEnd && !hasStart ? { ...query, offset: -1 } : query;
   const start = await startOf(services, call, path, from);
-  if (!start.ok) return retryLater(call.request, start);
+  if (!start.ok) return start;
   if (hasEnd && start.value.topic === undefined) return fail(noTopic(path.topic));
   const crowded = services.longPolls.streamRefusalOf(call.grant.scope);
-  if (crowded !== undefined) return retryLater(call.request, fail(crowded));
+  if (crowded !== undefined) return fail(crowded);
   const headers = {
     ...EVENT_HEADERS,
     "content-type": TYPES[form],

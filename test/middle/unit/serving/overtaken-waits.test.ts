@@ -6,6 +6,7 @@ import type { ConnectionCall } from "../../../../src/server/kafka/api.ts";
 import { CODE } from "../../../../src/server/kafka/codes.ts";
 import { FETCH } from "../../../../src/server/kafka/fetch.ts";
 import { LIST_OFFSETS } from "../../../../src/server/kafka/list-offsets.ts";
+import { outcomeOf } from "../../../../src/server/serving/pinned-topic.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
 import { ADMIN_GRANT } from "../../../support/grant.ts";
 import { decodeBatches } from "../../../support/kafka-batch.ts";
@@ -79,9 +80,12 @@ type Wait = "turn" | "disk" | "poll" | "log";
 /** Lets `change` happen during the first wait of this kind. */
 function during({ serving, broker }: Scene, wait: Wait, change: () => void): Promise<void> {
   const done = Promise.withResolvers<void>();
+  // Only the reads of listeners wait: the broker's own services keep the original.
+  const { records } = broker;
+  broker.records = new Proxy({}, { get: (own, name) => own[name] ?? records[name].bind(records) });
   const [owner, ...methods] = {
     turn: [serving.reading, "run"],
-    disk: [broker, "read", "readSet"],
+    disk: [broker.records, "read", "readSet"],
     poll: [serving.longPolls, "countPoll"],
     log: [serving.deadlines, "bound"],
   }[wait] as [Record<string, (...all: unknown[]) => unknown>, ...string[]];
@@ -135,13 +139,15 @@ const tail =
 const nameOf = (error: number | undefined): string | undefined =>
   Object.entries(CODE).find(([, code]) => code === error && code !== CODE.none)?.[0];
 
+/** The listener closes the connection of a request that needs the broker again while there is none. */
+const CLOSED = "closed";
+
 const kafka =
   (api: { handle(request: never, call: never): unknown }, request: object, summary: Summary): Ask =>
   async ({ call }) => {
-    const { topics } = (await api.handle(
-      request as never,
-      call as never,
-    )) as Parameters<Summary>[0];
+    const reply = await outcomeOf(api.handle(request as never, call as never));
+    if (!reply.ok) return CLOSED;
+    const { topics } = reply.value;
     const part = topics[0].partitions?.[0] ?? topics[0];
     return nameOf(part.error) ?? summary(part);
   };
@@ -249,8 +255,15 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
     "timeout",
   ],
   ["Fetch", ["turn", "disk"], kafkaFetch(0), ...KAFKA_REFUSED, OLD],
-  ["a Fetch that counts bytes", ["turn", "disk"], kafkaFetch(0, 500), ...KAFKA_REFUSED, OLD],
-  ["a waiting Fetch", ["poll"], kafkaFetch(2), ...KAFKA_REFUSED, ""],
+  [
+    "a Fetch that counts bytes",
+    ["turn", "disk"],
+    kafkaFetch(0, 500),
+    CLOSED,
+    "unknownTopicOrPartition",
+    OLD,
+  ],
+  ["a waiting Fetch", ["poll"], kafkaFetch(2), CLOSED, "unknownTopicOrPartition", ""],
   [
     "ListOffsets",
     ["turn", "disk"],

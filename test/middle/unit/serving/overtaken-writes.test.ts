@@ -111,6 +111,9 @@ const REPLACED = "redirect_to_leader or not_leader";
 /** A write that is safe to repeat does not wait at a leader that is cut off. */
 const GIVEN_UP = "timeout";
 
+/** A request of Kafka that needs the broker again after a re-sync has begun. The next tick closes all connections anyway. */
+const CLOSED = "Connection closed";
+
 /** A request, and the method of the broker or of its part after whose call it waits. */
 type Row = readonly [waitsIn: string, ask: (scene: Scene) => Promise<unknown>];
 
@@ -131,7 +134,10 @@ const errorIn = (reply: unknown): string => {
 
 const kafka = (waitsIn: string, api: object, request: object, version?: number): Row => [
   waitsIn,
-  async (scene) => errorIn(await scene.kafka.ask(api as never, request as never, version)),
+  (scene) =>
+    scene.kafka
+      .ask(api as never, request as never, version)
+      .then(errorIn, ({ message }) => message),
 ];
 
 const transactional = (waitsIn: string, api: object, request: object): Row => [
@@ -148,7 +154,7 @@ const transactional = (waitsIn: string, api: object, request: object): Row => [
 ];
 
 const watch: Row = [
-  "keyChanges",
+  "keyChanges.read",
   async ({ url }) => {
     const headers = { authorization: "Bearer dev" };
     const reply = await fetch(`${url}/kv/n?watch=1&from=1&encoding=text`, { headers });
@@ -187,14 +193,14 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   ["a produce", http("produce", "POST", `${T}/produce`, "x"), "ok", "ok", REPLACED],
   [
     "a batch",
-    http("produceBatch", "POST", `${T}/produce-batch`, { records: [{ value: 1 }] }),
+    http("batches.produce", "POST", `${T}/produce-batch`, { records: [{ value: 1 }] }),
     "ok",
     "ok",
     REPLACED,
   ],
   [
     "a transaction",
-    http("transact", "POST", "/broker/txn", {
+    http("transactions.transact", "POST", "/broker/txn", {
       produce: [{ topic: "t", value: "x" }],
       commit: [POSITION],
     }),
@@ -202,7 +208,13 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok",
     REPLACED,
   ],
-  ["a timer", http("transact", "PUT", `${T}/schedules/n`, { at_ms: 4e12 }), "ok", "ok", REPLACED],
+  [
+    "a timer",
+    http("transactions.transact", "PUT", `${T}/schedules/n`, { at_ms: 4e12 }),
+    "ok",
+    "ok",
+    REPLACED,
+  ],
   [
     "a list of schedules",
     http("readBarrier", "GET", `${T}/schedules`),
@@ -214,7 +226,13 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   ["a put", http("writeKey", "PUT", "/kv/n/k", "new"), "ok", "ok", REPLACED],
   ["a get", http("readBarrier", "GET", "/kv/n/k"), "not_ready", "ok", ANY_READ],
   ["a list of keys", http("readBarrier", "GET", "/kv/n"), "not_ready", "ok", ANY_READ],
-  ["a deletion by prefix", http("readBarrier", "DELETE", "/kv/n?prefix=k"), "ok", "ok", ANY_READ],
+  [
+    "a deletion by prefix",
+    http("readBarrier", "DELETE", "/kv/n?prefix=k"),
+    "not_ready",
+    "ok",
+    ANY_READ,
+  ],
   ["a watch", watch, "not_ready", "ok", "ok"],
   ["a backup", backup, "not_ready", "ok", ANY_READ],
   [
@@ -224,7 +242,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok",
     GIVEN_UP,
   ],
-  ["a topic's deletion", http("deleteTopic", "DELETE", T), "ok", "ok", GIVEN_UP],
+  ["a topic's deletion", http("deletions.deleteTopic", "DELETE", T), "ok", "ok", GIVEN_UP],
   [
     "a change of settings",
     http("bound", "POST", `${T}/settings`, { settings: { "retention.ms": "5000000" } }),
@@ -248,7 +266,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   ],
   [
     "a reset",
-    http("resetGroup", "POST", "/broker/groups/t/g/reset", { to: "latest" }),
+    http("groupChanges.reset", "POST", "/broker/groups/t/g/reset", { to: "latest" }),
     "ok",
     "topic_not_found",
     ANY_READ,
@@ -280,7 +298,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   [
     "Produce",
     [
-      "produceEncoded",
+      "encoded.produce",
       async (scene) => errorIn(await scene.kafka.produce("t", 0, [{ value: "x" }])),
     ],
     "ok",
@@ -290,21 +308,21 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   [
     "Metadata",
     kafka("readBarrier", METADATA, { topics: [{ name: "t" }] }),
-    "leaderNotAvailable",
+    CLOSED,
     "ok",
     "ok or leaderNotAvailable",
   ],
   [
     "Metadata that creates",
     kafka("create", METADATA, { topics: [{ name: "v" }] }),
-    "leaderNotAvailable",
+    CLOSED,
     "ok",
     "leaderNotAvailable",
   ],
   [
     "CreateTopics",
     kafka("bound", CREATE_TOPICS, { topics: [{ name: "v", partitions: 1, replicas: 1 }] }),
-    "ok",
+    CLOSED,
     "ok",
     "requestTimedOut",
   ],
@@ -348,11 +366,11 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
   [
     "OffsetFetch",
     kafka("readBarrier", OFFSET_FETCH, { groups: [{ group: "g", topics: null }] }),
-    "notCoordinator",
+    CLOSED,
     "ok",
     "ok or notCoordinator",
   ],
-  ["ListGroups", kafka("groups", LIST_GROUPS, {}), "coordinatorLoading", "ok", "ok"],
+  ["ListGroups", kafka("groups", LIST_GROUPS, {}), CLOSED, "ok", "ok"],
   ["DeleteGroups", kafka("bound", DELETE_GROUPS, { groups: ["g"] }), "ok", "ok", "notCoordinator"],
   ["JoinGroup", kafka("join", JOIN_GROUP, JOIN, 3), "ok", "ok", "notCoordinator"],
   [
@@ -373,9 +391,12 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
 ];
 
 /** Lets `change` happen right after the first call of a method. */
-function after({ serving, broker }: Scene, method: string, change: () => void): Promise<void> {
+function after({ serving, broker }: Scene, name: string, change: () => void): Promise<void> {
   const owners = [broker, broker.kafkaTransactions, broker.kafkaGroups, broker.wantedTopics];
-  const owner = [...owners, serving.deadlines, serving.longPolls].find((one) => method in one);
+  const [service, method] = name.includes(".") ? name.split(".") : [undefined, name];
+  const owner =
+    broker[service] ??
+    [...owners, serving.deadlines, serving.longPolls].find((one) => method in one);
   const methods = owner as unknown as Record<string, (...all: unknown[]) => unknown>;
   const original = methods[method]!.bind(owner);
   const done = Promise.withResolvers<void>();

@@ -232,6 +232,14 @@ test.if(hasTools("script"))(
     expect((await onTerminal("queue jobs t q")).out).toMatch(
       / TASK +KEY.*\r?\n.* ready +0 +sweep /,
     );
+
+    await shell(node.url, "ayder consume t readers");
+    expect((await onTerminal("queue show t readers")).out).toContain(
+      "readers is a consumer group, and no work queue: use ayder groups show",
+    );
+    expect(linesOf((await shell(node.url, "ayder queue show t readers")).out)).toMatchObject([
+      { group: "readers", lag: 0 },
+    ]);
   },
 );
 

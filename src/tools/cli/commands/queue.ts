@@ -140,7 +140,12 @@ function list(topic: string | undefined, only: string): Plan {
 
 const show = (request: Plan["request"]): Plan => ({
   request,
-  run: async (session) => printQueue(session, await sendForJson(session, request)),
+  run: async (session) => {
+    const reply = await sendForJson<Wire.GroupOrQueue>(session, request);
+    if (reply.mode === "queue") return printQueue(session, reply);
+    const sentence = `${reply.group} is a consumer group, and no work queue: use ayder groups show`;
+    printOutcome(session, reply, sentence);
+  },
 });
 
 /** Prints the message counts of a work queue, and the job that stops retention. */

@@ -60,7 +60,7 @@ export const windowKey = (clusterId: string, keepMs: number): string =>
   `${clusterId}/window-${pad(keepMs, 16)}`;
 
 /** Parses a key of `windowKey`, `heirRecordKey`, `claimKey` or `namedKey`. Only a claim has a number, and a window stands in place of the nonce. */
-export function parseSignKey(key: string): (ClaimName & { readonly kind: string }) | undefined {
+export function parseMarkerKey(key: string): (ClaimName & { readonly kind: string }) | undefined {
   const [, kind = "", number = 0, nonce] = SIGN_KEY.exec(key) ?? [];
   return nonce === undefined ? undefined : { kind, number: Number(number), nonce };
 }

@@ -1,7 +1,7 @@
 // Finds out whether this node can use the bucket. It asks at the start, after a request has failed, and otherwise rarely,
 // because each question costs as much as an upload.
 
-import { rhythmOf } from "./backup/loops.ts";
+import { intervalsOf } from "./backup/backup-term.ts";
 import type { BucketDependencies } from "./dependencies.ts";
 import { markerKey } from "./layout.ts";
 import { type Bucket, BucketError } from "./port.ts";
@@ -39,7 +39,7 @@ export class Reach {
 
   get #pauseMs(): number {
     const { status, tuning } = this.#deps;
-    const { checkIntervalMs, sweepMs } = rhythmOf(this.#deps);
+    const { checkIntervalMs, sweepMs } = intervalsOf(this.#deps);
     if (status.isReachable === false) return Math.min(checkIntervalMs, tuning.probeAgainMs);
     // Only a request renews credentials.
     const isUnreliable = this.#hasFailed || status.failures.has("credentials");

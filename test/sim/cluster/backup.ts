@@ -6,7 +6,7 @@ import { crc32 } from "../../../src/base/lib/codecs/checksum.ts";
 import { isAlone } from "../../../src/base/model/cluster.ts";
 import { hashState } from "../../../src/engine/broker/mod.ts";
 import { type NamedPacks, packsOf } from "../../../src/engine/bucket/backup/catalog.ts";
-import { judgeBy } from "../../../src/engine/bucket/backup/named-packs.ts";
+import { classifyPacks } from "../../../src/engine/bucket/backup/named-packs.ts";
 import {
   packKey,
   parseCheckpointKey,
@@ -144,7 +144,7 @@ export class BackupJudge {
       claim(missingPacks === 0, `${id} misses packs`);
     }
     if (settings.keepMs > SHORT_WINDOW_MS) return;
-    const judge = judgeBy(this.#packs, clusterId);
+    const judge = classifyPacks(this.#packs, clusterId);
     const isGarbage = (key: string): boolean => {
       const pack = parsePackKey(key);
       if (pack !== undefined && judge(pack) === "named")

@@ -108,7 +108,7 @@ export function plantEverywhere(bug: ClusterBug | undefined): void {
 
 /** Planted bug: the leader deletes the packs that its current state condemns, although a restore may need them. */
 function deleteByState(this: Sweeper): Promise<void> {
-  return deletePacks.call(this, packsOf(this.lead.deps.replica.state));
+  return deletePacks.call(this, packsOf(this.term.deps.replica.state));
 }
 
 /** Planted bug: a repeated batch is answered at once, although its first copy is not committed. */

@@ -6,11 +6,11 @@ import { decodeText } from "../../../src/base/lib/codecs/bytes.ts";
 import { FatalError } from "../../../src/base/lib/fatal.ts";
 import { foldersOf } from "../../../src/engine/bucket/backup/catalog.ts";
 import { recordHeir } from "../../../src/engine/bucket/backup/heirs.ts";
-import { judgeBy } from "../../../src/engine/bucket/backup/named-packs.ts";
+import { classifyPacks } from "../../../src/engine/bucket/backup/named-packs.ts";
 import {
   heirKey,
+  parseMarkerKey,
   parsePackKey,
-  parseSignKey,
   windowKey,
 } from "../../../src/engine/bucket/layout.ts";
 import {
@@ -178,13 +178,15 @@ class Family implements Home {
     const [folder = "", kind = ""] = key.split("/");
     const [owner, pack] = [this.#ownerOf(folder), parsePackKey(key)];
     const needs = (one: Relative | undefined): boolean =>
-      one?.isRunning === true && pack !== undefined && judgeBy(one.packs, folder)(pack) === "named";
+      one?.isRunning === true &&
+      pack !== undefined &&
+      classifyPacks(one.packs, folder)(pack) === "named";
     if (pack !== undefined) this.deletedPacks += 1;
     const isReplaced = this.store.objects
       .keys()
       .some((one) => one > key && namedKeyOf(one) === namedKeyOf(key));
     if (needs(by) && !isReplaced) this.fail(new Error(`${by.name} deletes its own ${key}`));
-    const isSign = parseSignKey(key) !== undefined || ["heir", "contest"].includes(kind);
+    const isSign = parseMarkerKey(key) !== undefined || ["heir", "contest"].includes(kind);
     if (by === owner || isSign || this.clock.monotonic < (this.#graces.get(by) ?? 0)) return;
     const kin = by.id === owner?.id ? "its original" : "the cluster";
     // Checkpoints go first, and would hide the loss of records that the planted bug must show.

@@ -8,9 +8,9 @@ import { Deposed } from "../../replica/mod.ts";
 import type { BucketDependencies } from "../dependencies.ts";
 import type { Rounds } from "../packs/rounds.ts";
 import { Audit } from "./audit.ts";
+import { BackupTerm, isPassing } from "./backup-term.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { Guard } from "./guard.ts";
-import { isPassing, Loops } from "./loops.ts";
 import { claimFolder } from "./naming.ts";
 import { Progress } from "./progress.ts";
 import { Shipper } from "./shipper.ts";
@@ -23,13 +23,13 @@ export class Backup {
   readonly #progress: Progress;
   #leading:
     | {
-        readonly lead: Loops;
+        readonly term: BackupTerm;
         readonly shipper: Shipper;
         readonly checkpoints: Checkpoints;
       }
     | undefined;
   /** Set while an operator's claim is carried out. */
-  #claiming: Loops | undefined;
+  #claiming: BackupTerm | undefined;
   /** The last entry of the newest checkpoint that an earlier term of this node knew. */
   #checkpointIndex = 0;
 
@@ -48,7 +48,7 @@ export class Backup {
     this.#endLead();
     // A claim may discard the backup.
     this.#checkpointIndex = 0;
-    this.#claiming = new Loops(this.#deps);
+    this.#claiming = new BackupTerm(this.#deps);
     try {
       return await claimFolder(this.#claiming, request);
     } catch (error) {
@@ -62,19 +62,19 @@ export class Backup {
 
   tick(): void {
     const { replica, status } = this.#deps;
-    if (this.#leading?.lead.isOver) this.#endLead();
+    if (this.#leading?.term.isOver) this.#endLead();
     if (this.#leading === undefined) this.#progress.follow();
     if (this.#leading === undefined && this.#claiming === undefined && replica.isLeading)
-      this.#lead();
+      this.#term();
     if (this.#leading === undefined) return;
-    const { lead, shipper, checkpoints } = this.#leading;
+    const { term, shipper, checkpoints } = this.#leading;
     const nowMs = replica.time.now();
     const lackingMs = Math.min(nowMs, shipper.lackingMs);
     this.#progress.lead(shipper.shipped, lackingMs);
     status.backupLagMs = nowMs - lackingMs;
     status.flaw = shipper.flaw?.why;
     status.checkpointLateMs = checkpoints.lateMs;
-    lead.tick();
+    term.tick();
   }
 
   /** See `BucketService.flush`. */
@@ -97,7 +97,7 @@ export class Backup {
 
   #endLead(): void {
     const { status } = this.#deps;
-    this.#leading?.lead.end();
+    this.#leading?.term.end();
     this.#checkpointIndex = Math.max(this.#checkpointIndex, this.#leading?.checkpoints.index ?? 0);
     this.#leading = undefined;
     status.fence = "unchecked";
@@ -114,22 +114,22 @@ export class Backup {
       if (work !== "credentials") status.failures.delete(work);
   }
 
-  #lead(): void {
-    const lead = new Loops(this.#deps);
-    const guard = new Guard(lead);
-    const shipper = new Shipper(lead, guard, this.#progress.lackingMs);
-    const checkpoints = new Checkpoints(lead, guard, shipper);
-    this.#leading = { lead, shipper, checkpoints };
-    lead.run(async () => {
-      const found = await lead.persist("upload", () => guard.first());
-      lead.check();
+  #term(): void {
+    const term = new BackupTerm(this.#deps);
+    const guard = new Guard(term);
+    const shipper = new Shipper(term, guard, this.#progress.lackingMs);
+    const checkpoints = new Checkpoints(term, guard, shipper);
+    this.#leading = { term, shipper, checkpoints };
+    term.run(async () => {
+      const found = await term.persist("upload", () => guard.first());
+      term.check();
       shipper.start(found);
       const isLost = (found.done?.applied.index ?? 0) < this.#checkpointIndex;
       if (isLost && found.gap === undefined) shipper.lose(undefined, found.lackingMs);
       this.#checkpointIndex = 0;
       checkpoints.start(found);
-      new Audit(lead, guard, shipper, checkpoints).start(found);
-      new Sweeper(lead, guard, this.#rounds).start();
+      new Audit(term, guard, shipper, checkpoints).start(found);
+      new Sweeper(term, guard, this.#rounds).start();
     });
   }
 }

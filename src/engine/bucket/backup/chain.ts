@@ -10,9 +10,9 @@ import {
   parseLogKey,
 } from "../layout.ts";
 import { listAll } from "../port.ts";
+import { type BackupTerm, NotNow } from "./backup-term.ts";
 import { type Done, type IndexRange, listCheckpoints, readWholeDone } from "./catalog.ts";
 import { claimsOf } from "./claims.ts";
-import { type Loops, NotNow } from "./loops.ts";
 
 /** What a leader finds in its folder. */
 export interface Found {
@@ -38,17 +38,20 @@ export interface Found {
 }
 
 /** Reads the description of a whole checkpoint. One that arrived late from a discarded backup does not count. */
-export async function readOwnDone(lead: Loops, name: CheckpointName): Promise<Done | undefined> {
-  const done = await readWholeDone(lead.bucket, lead.clusterId, name);
-  return done?.lineage === claimsOf(lead.deps.replica).lineage ? done : undefined;
+export async function readOwnDone(
+  term: BackupTerm,
+  name: CheckpointName,
+): Promise<Done | undefined> {
+  const done = await readWholeDone(term.bucket, term.clusterId, name);
+  return done?.lineage === claimsOf(term.deps.replica).lineage ? done : undefined;
 }
 
 /** Lists the newest checkpoint and the log objects after it. */
-export async function findEnd(lead: Loops): Promise<Found> {
-  const { bucket, clusterId } = lead;
+export async function findEnd(term: BackupTerm): Promise<Found> {
+  const { bucket, clusterId } = term;
   const names = await listCheckpoints(bucket, clusterId);
   let done: Done | undefined;
-  for (const name of names.toReversed()) done ??= await readOwnDone(lead, name);
+  for (const name of names.toReversed()) done ??= await readOwnDone(term, name);
   let lastKey = logKeysFrom(clusterId, done?.logFrom ?? 0);
   let newest: LogName | undefined;
   let reach = done?.applied.index ?? 0;
@@ -76,7 +79,7 @@ export async function findEnd(lead: Loops): Promise<Found> {
     shipped: done && shipped,
     gap: done && gap,
     restorable: end?.index ?? 0,
-    lackingMs: await timeAfter(lead, end),
+    lackingMs: await timeAfter(term, end),
     changedMs,
     count,
     bytes,
@@ -86,25 +89,25 @@ export async function findEnd(lead: Loops): Promise<Found> {
 
 /** The time of the entry after a point, or of the log's first. The point's own time would make a cluster that was idle look late. */
 async function timeAfter(
-  lead: Loops,
+  term: BackupTerm,
   point: { readonly index: number; readonly timeMs: number } | undefined,
 ): Promise<number | undefined> {
-  const { appliedIndex, log } = lead.deps.replica;
+  const { appliedIndex, log } = term.deps.replica;
   const index = point === undefined ? log.firstIndex : point.index + 1;
   if (index > appliedIndex) return undefined;
-  return index < log.firstIndex ? point?.timeMs : (await readHeader(lead, index)).timestampMs;
+  return index < log.firstIndex ? point?.timeMs : (await readHeader(term, index)).timestampMs;
 }
 
 /** Reads the header of an entry that the log has. */
-export async function readHeader(lead: Loops, index: number): Promise<EntryHeader> {
-  lead.check();
-  const { entries } = lead.deps.replica.log;
+export async function readHeader(term: BackupTerm, index: number): Promise<EntryHeader> {
+  term.check();
+  const { entries } = term.deps.replica.log;
   const span = await entries.read(index, index, 1);
   const [slice] = span.slices;
   const header = newEntryHeader();
   const isRead = slice !== undefined && readEntryHeader(viewOf(slice.bytes), slice.start, header);
   entries.release(span);
-  lead.check();
+  term.check();
   if (!isRead || header.index !== index)
     throw new NotNow(`Entry ${index} was moved while it was read`);
   return header;

@@ -15,17 +15,17 @@
 import type { BackupStream } from "../../broker/mod.ts";
 import { DiskBytes } from "../../log/mod.ts";
 import { type CheckpointName, checkpointKey } from "../layout.ts";
+import { type BackupTerm, intervalsOf, NotNow, STEP_BYTES } from "./backup-term.ts";
 import { type Done, encodeDone, formatOf, packsOf, portraitOf } from "./catalog.ts";
 import type { Found } from "./chain.ts";
 import { claimsOf } from "./claims.ts";
 import { Erasure } from "./erasure.ts";
 import type { Guard } from "./guard.ts";
-import { type Loops, NotNow, rhythmOf, STEP_BYTES } from "./loops.ts";
 import type { Shipper } from "./shipper.ts";
 
 /** The checkpoints of one term. */
 export class Checkpoints {
-  readonly #lead: Loops;
+  readonly #term: BackupTerm;
   readonly #guard: Guard;
   readonly #shipper: Shipper;
   #newest: Pick<Done, "applied" | "bytes" | "format"> | undefined;
@@ -34,15 +34,15 @@ export class Checkpoints {
   /** The disk space that the node had reclaimed at the newest checkpoint, or when this term began. */
   #reclaimed: DiskBytes;
 
-  constructor(lead: Loops, guard: Guard, shipper: Shipper) {
-    this.#lead = lead;
+  constructor(term: BackupTerm, guard: Guard, shipper: Shipper) {
+    this.#term = term;
     this.#guard = guard;
     this.#shipper = shipper;
     this.#reclaimed = this.#reclaimedNow;
   }
 
   get #reclaimedNow(): DiskBytes {
-    return new DiskBytes(this.#lead.deps.replica.log.rewriter.probe.bytes);
+    return new DiskBytes(this.#term.deps.replica.log.rewriter.probe.bytes);
   }
 
   /** The last entry of the newest checkpoint. */
@@ -52,24 +52,24 @@ export class Checkpoints {
 
   /** For how long a checkpoint has been due. */
   get lateMs(): number {
-    return Math.max(0, this.#lead.deps.replica.time.now() - this.#dueMs);
+    return Math.max(0, this.#term.deps.replica.time.now() - this.#dueMs);
   }
 
   /** Takes a checkpoint whenever one is due. */
   start({ done, changedMs = Infinity }: Found): void {
-    const lead = this.#lead;
+    const term = this.#term;
     this.#newest = done;
     // Earlier leaders may have tried in vain.
-    const takenMs = Math.min(done?.takenMs ?? 0, lead.deps.replica.time.now());
-    this.#dueMs = Math.max(takenMs + rhythmOf(lead.deps).checkpointMs, changedMs);
-    const erasure = new Erasure(lead, this.#shipper, done);
-    lead.run(async () => {
+    const takenMs = Math.min(done?.takenMs ?? 0, term.deps.replica.time.now());
+    this.#dueMs = Math.max(takenMs + intervalsOf(term.deps).checkpointMs, changedMs);
+    const erasure = new Erasure(term, this.#shipper, done);
+    term.run(async () => {
       for (;;) {
-        await lead.until(() => this.#isDue() || erasure.isDue);
-        this.#dueMs = Math.min(this.#dueMs, lead.deps.replica.time.now());
+        await term.until(() => this.#isDue() || erasure.isDue);
+        this.#dueMs = Math.min(this.#dueMs, term.deps.replica.time.now());
         await erasure.prepare(() => this.#isUrgent());
         if (this.#isDue() || erasure.isAhead)
-          await lead.persist("checkpoint", () => this.#take(erasure));
+          await term.persist("checkpoint", () => this.#take(erasure));
         this.#dueMs = Infinity;
       }
     });
@@ -80,7 +80,7 @@ export class Checkpoints {
   }
 
   #isDue(): boolean {
-    const { deps } = this.#lead;
+    const { deps } = this.#term;
     const { replica, tuning } = deps;
     const newest = this.#newest;
     if (newest === undefined || this.#isUrgent()) return true;
@@ -102,16 +102,16 @@ export class Checkpoints {
   }
 
   async #take(erasure: Erasure): Promise<void> {
-    const lead = this.#lead;
-    const { broker, logger, replica, status, writer } = lead.deps;
+    const term = this.#term;
+    const { broker, logger, replica, status, writer } = term.deps;
     await this.#guard.permit();
     if (!this.#isUrgent() && replica.appliedIndex === this.#newest?.applied.index)
       await erasure.passIndex();
-    lead.check();
+    term.check();
     const opened = broker.backups.open();
     if (!opened.ok) throw new NotNow(opened.error.message);
     const stream = opened.value;
-    lead.onEnd = stream.close;
+    term.onEnd = stream.close;
     const { flaw, logFrom, shipped, bytes: logBytes } = this.#shipper;
     const applied = replica.appliedChain;
     const reclaimed = this.#reclaimedNow;
@@ -133,7 +133,7 @@ export class Checkpoints {
     status.backupBytes += heldBytes;
     try {
       const done = { ...moment, ...(await this.#upload(stream, name)) };
-      await this.#put(checkpointKey(lead.clusterId, name, "done"), encodeDone(done));
+      await this.#put(checkpointKey(term.clusterId, name, "done"), encodeDone(done));
       this.#newest = done;
       this.#reclaimed = reclaimed;
       onStored();
@@ -149,7 +149,7 @@ export class Checkpoints {
   }
 
   get #partBytes(): number {
-    const { settings, tuning } = this.#lead.deps;
+    const { settings, tuning } = this.#term.deps;
     return Math.min(tuning.checkpointPartBytes, Math.ceil(settings.memoryBytes / 16));
   }
 
@@ -157,15 +157,15 @@ export class Checkpoints {
     stream: BackupStream,
     name: CheckpointName,
   ): Promise<Pick<Done, "parts" | "bytes">> {
-    const lead = this.#lead;
-    const keyOf = (number: number): string => checkpointKey(lead.clusterId, name, number);
+    const term = this.#term;
+    const keyOf = (number: number): string => checkpointKey(term.clusterId, name, number);
     let parts = 0;
     let bytes = 0;
-    let nextMs = lead.nowMs;
+    let nextMs = term.nowMs;
     try {
       for await (const part of this.#partsOf(stream)) {
-        if (lead.nowMs < nextMs) await lead.until(() => lead.nowMs >= nextMs);
-        nextMs = lead.nowMs + (1000 * part.length) / lead.deps.settings.bytesPerSecond;
+        if (term.nowMs < nextMs) await term.until(() => term.nowMs >= nextMs);
+        nextMs = term.nowMs + (1000 * part.length) / term.deps.settings.bytesPerSecond;
         await this.#put(keyOf(parts), part);
         parts += 1;
         bytes += part.length;
@@ -176,8 +176,8 @@ export class Checkpoints {
       const damage = stream.damage();
       if (damage !== undefined) {
         await this.#guard.deleteAll(Array.from({ length: parts }, (_, number) => keyOf(number)));
-        lead.deps.status.failures.set("checkpoint", { message: damage.message, code: "" });
-        await lead.sleep(stream.isDamageLasting() ? rhythmOf(lead.deps).sweepMs : 0);
+        term.deps.status.failures.set("checkpoint", { message: damage.message, code: "" });
+        await term.sleep(stream.isDamageLasting() ? intervalsOf(term.deps).sweepMs : 0);
       }
       throw error;
     }
@@ -185,11 +185,11 @@ export class Checkpoints {
 
   /** Cuts a backup into parts. Each is valid until the next is requested. */
   async *#partsOf(stream: BackupStream): AsyncGenerator<Uint8Array> {
-    const lead = this.#lead;
+    const term = this.#term;
     const part = new Uint8Array(this.#partBytes);
     let length = 0;
     for (;;) {
-      let piece = await lead.during(() => stream.next());
+      let piece = await term.during(() => stream.next());
       const damage = stream.damage();
       if (damage !== undefined) {
         stream.close();
@@ -197,7 +197,7 @@ export class Checkpoints {
       }
       if (piece === undefined) break;
       // The state is hashed in steps, between which requests must be served.
-      if (piece.length === 0) await lead.until(() => true);
+      if (piece.length === 0) await term.until(() => true);
       while (piece.length > 0) {
         const count = Math.min(piece.length, part.length - length);
         part.set(piece.subarray(0, count), length);
@@ -211,18 +211,18 @@ export class Checkpoints {
 
   /** Uploads an object, and repeats that for a while. A checkpoint holds files open, so it cannot wait for ever. */
   #put(key: string, bytes: Uint8Array): Promise<void> {
-    const lead = this.#lead;
+    const term = this.#term;
     const upload = async (): Promise<void> => {
       // The bucket takes the bytes away.
       const copy = new Uint8Array(bytes.length);
       for (let at = 0; at < bytes.length; at += STEP_BYTES) {
         copy.set(bytes.subarray(at, at + STEP_BYTES), at);
-        await lead.breathe();
+        await term.breathe();
       }
       await this.#guard.permit();
-      await lead.bucket.put(key, copy);
+      await term.bucket.put(key, copy);
     };
-    const untilMs = lead.nowMs + lead.deps.tuning.checkpointStallMs;
-    return lead.persist("checkpoint", upload, { untilMs });
+    const untilMs = term.nowMs + term.deps.tuning.checkpointStallMs;
+    return term.persist("checkpoint", upload, { untilMs });
   }
 }

@@ -7,7 +7,7 @@ import { succeed } from "../../../base/lib/result.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, NO_KEY } from "../../../base/model/keyed-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { ClaimName } from "../layout.ts";
-import { type Loops, NotNow } from "./loops.ts";
+import { type BackupTerm, NotNow } from "./backup-term.ts";
 
 /** A claim, and the last entry that the leaders before it can have uploaded. */
 export interface Claim extends ClaimName {
@@ -49,14 +49,14 @@ export function claimsOf({ state, self: { clusterId } }: Replica): Claims {
 
 /** Commits a change of the claims. */
 export async function changeClaims(
-  lead: Loops,
+  term: BackupTerm,
   change: (claims: Claims) => Partial<Claims>,
 ): Promise<void> {
-  const { broker, replica } = lead.deps;
+  const { broker, replica } = term.deps;
   const done = succeed(undefined);
-  const changed = await lead.during(() =>
+  const changed = await term.during(() =>
     broker.controls.submit(() => {
-      if (lead.isOver) return { answer: done };
+      if (term.isOver) return { answer: done };
       const claims = claimsOf(replica);
       const value = encodeText(JSON.stringify({ ...claims, ...change(claims) }));
       return { commands: [{ kind: "keyedSet", ...PLACE, value }], outcome: () => done };
@@ -66,9 +66,9 @@ export async function changeClaims(
 }
 
 /** Commits the claim of a new leader. */
-export const drawClaim = (lead: Loops): Promise<void> =>
-  changeClaims(lead, ({ history }) => {
-    const { replica, tuning, writer } = lead.deps;
+export const drawClaim = (term: BackupTerm): Promise<void> =>
+  changeClaims(term, ({ history }) => {
+    const { replica, tuning, writer } = term.deps;
     const number = (history.at(-1)?.number ?? 0) + 1;
     // No claim can be dropped while the bucket is away. So the last one serves further leaders, and only entries show a copy.
     if (history.length >= 8 * tuning.claimsKept) return {};

@@ -2,9 +2,9 @@
 // first. It also notes the start offsets of that moment: packs lose their deleted records by these, so each changes once in a
 // period at most.
 
+import { type BackupTerm, intervalsOf } from "./backup-term.ts";
 import type { Done, Erased } from "./catalog.ts";
 import { changeClaims } from "./claims.ts";
-import { type Loops, rhythmOf } from "./loops.ts";
 import type { Shipper } from "./shipper.ts";
 
 /** A checkpoint waits for a purge for one of this many shares of the period. */
@@ -12,7 +12,7 @@ const PATIENCE_SHARES = 8;
 
 /** The purges of one term. */
 export class Erasure {
-  readonly #lead: Loops;
+  readonly #term: BackupTerm;
   readonly #shipper: Shipper;
   #erased: Erased;
   /** The log indexes up to which the newest purge of this term goes, and the last complete one went. */
@@ -21,25 +21,25 @@ export class Erasure {
   /** The contents of the newest checkpoint of this term. */
   #stored = "";
 
-  constructor(lead: Loops, shipper: Shipper, newest: Done | undefined) {
-    this.#lead = lead;
+  constructor(term: BackupTerm, shipper: Shipper, newest: Done | undefined) {
+    this.#term = term;
     this.#shipper = shipper;
     const { atMs, topics } = newest?.erased ?? { atMs: newest?.takenMs ?? Infinity, topics: [] };
     // The time of an earlier leader can be ahead, if none of its entries has carried that time into the log.
-    this.#erased = { atMs: Math.min(atMs, lead.deps.replica.time.now()), topics };
+    this.#erased = { atMs: Math.min(atMs, term.deps.replica.time.now()), topics };
   }
 
   /** A purge may end after its checkpoint has stopped waiting. */
   get #purgedIndex(): number {
-    if (this.#lead.deps.replica.log.purge.isDone) this.#completeIndex = this.#begunIndex;
+    if (this.#term.deps.replica.log.purge.isDone) this.#completeIndex = this.#begunIndex;
     return this.#completeIndex;
   }
 
   /** Whether the period is over, and something may have been deleted in it. */
   get isDue(): boolean {
-    const { deps } = this.#lead;
+    const { deps } = this.#term;
     const { replica } = deps;
-    if (replica.time.now() - this.#erased.atMs < rhythmOf(deps).checkpointMs) return false;
+    if (replica.time.now() - this.#erased.atMs < intervalsOf(deps).checkpointMs) return false;
     return replica.appliedIndex > this.#purgedIndex || this.isAhead;
   }
 
@@ -53,16 +53,16 @@ export class Erasure {
    * @param isUrgent Whether the checkpoint cannot wait. The purge then goes on in the background.
    */
   async prepare(isUrgent: () => boolean): Promise<void> {
-    const lead = this.#lead;
-    const { replica, logger, tuning } = lead.deps;
+    const term = this.#term;
+    const { replica, logger, tuning } = term.deps;
     if (isUrgent() || (this.#purgedIndex > 0 && !this.isDue)) return;
     const { appliedIndex: index, kv, log, state } = replica;
     const topics = [...state.topics()]
       .filter(({ packedEnd, startOffset }) => packedEnd.some(Boolean) && startOffset.some(Boolean))
       .map(({ id, startOffset }) => ({ topicId: id, startOffsets: Array.from(startOffset) }));
     const erased = { atMs: replica.time.now(), topics };
-    const patienceMs = rhythmOf(lead.deps).checkpointMs / PATIENCE_SHARES;
-    const untilMs = lead.nowMs + Math.max(patienceMs, tuning.purgeWaitMsMin);
+    const patienceMs = intervalsOf(term.deps).checkpointMs / PATIENCE_SHARES;
+    const untilMs = term.nowMs + Math.max(patienceMs, tuning.purgeWaitMsMin);
     // A purge that outlasts the period goes on. Begun anew for the entry of each checkpoint, it would never end.
     if (index > this.#begunIndex) {
       this.#begunIndex = index;
@@ -73,10 +73,10 @@ export class Erasure {
       });
     }
     if (index > this.#purgedIndex)
-      await lead.until(() => log.purge.isDone || isUrgent() || lead.nowMs >= untilMs);
+      await term.until(() => log.purge.isDone || isUrgent() || term.nowMs >= untilMs);
     if (this.#purgedIndex < index) {
       if (isUrgent()) return;
-      logger.warn("erasure_delayed", { holders: holdersOf(lead) });
+      logger.warn("erasure_delayed", { holders: holdersOf(term) });
     }
     if (JSON.stringify(topics) !== JSON.stringify(this.#erased.topics)) this.#stored = "";
     this.#erased = erased;
@@ -84,8 +84,8 @@ export class Erasure {
 
   /** Writes an entry that changes nothing. A checkpoint replaces only those with a lower index. */
   async passIndex(): Promise<void> {
-    const { replica } = this.#lead.deps;
-    await changeClaims(this.#lead, () => ({}));
+    const { replica } = this.#term.deps;
+    await changeClaims(this.#term, () => ({}));
     // That entry alone needs no purge, or an idle cluster would never come to rest.
     if (replica.appliedIndex === this.#begunIndex + 1) this.#begunIndex += 1;
   }
@@ -100,10 +100,10 @@ export class Erasure {
   }
 
   #contents(): string {
-    const { appliedIndex, log } = this.#lead.deps.replica;
+    const { appliedIndex, log } = this.#term.deps.replica;
     return `${appliedIndex} ${log.counts.reclaimRuns}`;
   }
 }
 
-const holdersOf = ({ deps }: Loops): string =>
+const holdersOf = ({ deps }: BackupTerm): string =>
   Array.from(deps.replica.log.holds.all(), ({ holder, nodeId }) => nodeId ?? holder).join();

@@ -18,7 +18,7 @@
 // the folder is empty (`foreign`). Unknown claims or entries can also come from a newer leader of
 // the same cluster, so a quorum must confirm this leader before they count as signs of a copy.
 //
-// The signs (`signs.ts`) are what one listing of the markers shows: the cluster's marker, claims,
+// The markers (`markers.ts`) are what one listing of the folder shows: the cluster's marker, claims,
 // windows, an heir or a contest. A window is the time for which a leader keeps backups (`keepMs`);
 // `first` records this leader's. A pack is an object with tiered records.
 //
@@ -39,11 +39,11 @@ import {
   windowKey,
 } from "../layout.ts";
 import { listAll } from "../port.ts";
+import { type BackupTerm, intervalsOf, NotNow } from "./backup-term.ts";
 import { foldersOf, packsOf } from "./catalog.ts";
 import { type Found, findEnd, readHeader } from "./chain.ts";
 import { changeClaims, claimsOf, drawClaim, foreignAmong, uploadBound } from "./claims.ts";
-import { type Loops, NotNow, rhythmOf } from "./loops.ts";
-import { readSigns, type Signs } from "./signs.ts";
+import { type Markers, readMarkers } from "./markers.ts";
 
 const FENCES = {
   foreign: {
@@ -70,46 +70,46 @@ export class Guard {
   /** The keys that this leader has uploaded since its last check. They need no comparison. */
   readonly uploaded = new Set<string>();
   /** What the last check has seen. */
-  signs: Signs | undefined;
+  markers: Markers | undefined;
   /** What the first check has found, even if it could not write its claim. */
   found: Found | undefined;
   /** The backup windows (`keepMs`) that earlier leaders have recorded in the folder. */
   windows: readonly number[] = [];
-  readonly #lead: Loops;
+  readonly #term: BackupTerm;
   /** The next check lists the log objects after this key. */
   #after: string | undefined;
   #checkedMs = -Infinity;
   #checking: Promise<void> | undefined;
   #hasDrawn = false;
 
-  constructor(lead: Loops) {
-    this.#lead = lead;
+  constructor(term: BackupTerm) {
+    this.#term = term;
   }
 
   /** The first check of a term. Rejects if the leader is fenced. */
   async first(): Promise<Found> {
-    const lead = this.#lead;
-    const { nowMs, deps } = lead;
+    const term = this.#term;
+    const { nowMs, deps } = term;
     this.#refuseIfDiverged();
-    if (!this.#hasDrawn) await drawClaim(lead);
+    if (!this.#hasDrawn) await drawClaim(term);
     this.#hasDrawn = true;
-    const found = await findEnd(lead);
+    const found = await findEnd(term);
     this.found = found;
     // A claim is in the bucket before its leader's objects, so it is listed after them.
-    const signs = await this.#checkSigns();
+    const markers = await this.#checkMarkers();
     const ends = endsOf(found);
     let differs = false;
     for (const { index, checksum } of ends) differs ||= await this.#differs(index, checksum);
-    const bound = uploadBound(signs.claims, claimsOf(deps.replica));
+    const bound = uploadBound(markers.claims, claimsOf(deps.replica));
     if (differs || (ends.at(-1)?.index ?? 0) > (bound ?? Infinity))
       await this.#diverge(bound === undefined);
-    const isUsed = signs.hasMarker || signs.hasPacks || ends.length > 0;
-    this.windows = isUsed && signs.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : signs.windows;
+    const isUsed = markers.hasMarker || markers.hasPacks || ends.length > 0;
+    this.windows = isUsed && markers.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : markers.windows;
     for (const keepMs of [...this.windows, deps.settings.keepMs])
-      if (!signs.windows.includes(keepMs))
-        await lead.bucket.put(windowKey(lead.clusterId, keepMs), encodeText(lead.clusterId));
-    if (!signs.hasMarker)
-      await lead.bucket.put(markerKey(lead.clusterId), encodeText(lead.clusterId));
+      if (!markers.windows.includes(keepMs))
+        await term.bucket.put(windowKey(term.clusterId, keepMs), encodeText(term.clusterId));
+    if (!markers.hasMarker)
+      await term.bucket.put(markerKey(term.clusterId), encodeText(term.clusterId));
     await this.#showClaim();
     this.#after = found.lastKey;
     this.#passed(nowMs);
@@ -118,19 +118,19 @@ export class Guard {
 
   /** Of two copies that show their claims at once, at least one sees the other's in the check that follows. */
   async #showClaim(): Promise<void> {
-    const lead = this.#lead;
-    const { history } = claimsOf(lead.deps.replica);
+    const term = this.#term;
+    const { history } = claimsOf(term.deps.replica);
     const own = history.at(-1);
     if (own === undefined) return;
-    await lead.bucket.put(claimKey(lead.clusterId, own), encodeText(lead.clusterId));
-    await this.#checkSigns();
-    if (history.length > lead.deps.tuning.claimsKept)
-      await changeClaims(lead, () => ({ history: [own] }));
+    await term.bucket.put(claimKey(term.clusterId, own), encodeText(term.clusterId));
+    await this.#checkMarkers();
+    if (history.length > term.deps.tuning.claimsKept)
+      await changeClaims(term, () => ({ history: [own] }));
   }
 
   /** Rejects if the leader is fenced. Checks again if the last check is older than `ageMsMax`. */
-  async permit(ageMsMax = rhythmOf(this.#lead.deps).checkIntervalMs): Promise<void> {
-    const { nowMs, deps } = this.#lead;
+  async permit(ageMsMax = intervalsOf(this.#term.deps).checkIntervalMs): Promise<void> {
+    const { nowMs, deps } = this.#term;
     this.#refuseIfDiverged();
     if (deps.status.fence === undefined && nowMs - this.#checkedMs < ageMsMax) return;
     this.#checking ??= this.#check().finally(() => {
@@ -141,10 +141,10 @@ export class Guard {
 
   /** Deletes objects straight after a check, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
   async delete(...keys: readonly string[]): Promise<void> {
-    const { bucket, deps } = this.#lead;
+    const { bucket, deps } = this.#term;
     if (keys.length === 0) return;
     await this.permit();
-    if (deps.status.isContested || (await this.#checkSigns()).isContested) return;
+    if (deps.status.isContested || (await this.#checkMarkers()).isContested) return;
     if (deps.status.fence !== undefined) throw new NotNow("Another look has found a copy");
     await Promise.all(keys.map((key) => bucket.delete(key)));
   }
@@ -158,8 +158,8 @@ export class Guard {
   }
 
   async #check(): Promise<void> {
-    const lead = this.#lead;
-    const { bucket, clusterId, nowMs } = lead;
+    const term = this.#term;
+    const { bucket, clusterId, nowMs } = term;
     let newest: LogName | undefined;
     let after = this.#after;
     for await (const { key } of listAll(bucket, logFolder(clusterId), after)) {
@@ -168,13 +168,13 @@ export class Guard {
       if (!this.uploaded.has(key) && name.last > (newest?.last ?? 0)) newest = name;
       after = key;
     }
-    const signs = await this.#checkSigns();
-    const bound = uploadBound(signs.claims, claimsOf(lead.deps.replica));
-    const { settings } = lead.deps;
+    const markers = await this.#checkMarkers();
+    const bound = uploadBound(markers.claims, claimsOf(term.deps.replica));
+    const { settings } = term.deps;
     // The folder was emptied, or lacks the cluster's marker or this leader's window or claim, so
     // the backup must begin again.
-    const isSigned = signs.hasMarker && signs.windows.includes(settings.keepMs);
-    if (!isSigned || bound !== Infinity) lead.end();
+    const isMarked = markers.hasMarker && markers.windows.includes(settings.keepMs);
+    if (!isMarked || bound !== Infinity) term.end();
     if (newest && (await this.#differs(newest.last, newest.checksum)))
       await this.#diverge(bound === undefined);
     this.uploaded.clear();
@@ -183,21 +183,22 @@ export class Guard {
   }
 
   /** Fences the leader if its folder has an heir, or the signs of a copy. */
-  async #checkSigns(): Promise<Signs> {
-    const lead = this.#lead;
-    const { replica } = lead.deps;
-    const signs = await readSigns(lead.bucket, lead.clusterId);
-    this.signs = signs;
-    if (signs.hasHeir) this.#fence("inherited");
-    const isEmpty = !signs.hasMarker && !signs.hasPacks;
-    if (isEmpty && foldersOf(packsOf(replica.state)).has(lead.clusterId)) this.#fence("foreign");
-    const isOtherNamed = (): boolean => signs.named.some((one) => one !== claimsOf(replica).named);
-    const isClaimed = (): boolean => foreignAmong(signs.claims, claimsOf(replica)).length > 0;
-    // The signs may be those of a newer leader of this cluster.
-    if (isOtherNamed() || isClaimed()) await lead.confirm();
+  async #checkMarkers(): Promise<Markers> {
+    const term = this.#term;
+    const { replica } = term.deps;
+    const markers = await readMarkers(term.bucket, term.clusterId);
+    this.markers = markers;
+    if (markers.hasHeir) this.#fence("inherited");
+    const isEmpty = !markers.hasMarker && !markers.hasPacks;
+    if (isEmpty && foldersOf(packsOf(replica.state)).has(term.clusterId)) this.#fence("foreign");
+    const isOtherNamed = (): boolean =>
+      markers.named.some((one) => one !== claimsOf(replica).named);
+    const isClaimed = (): boolean => foreignAmong(markers.claims, claimsOf(replica)).length > 0;
+    // The markers may be those of a newer leader of this cluster.
+    if (isOtherNamed() || isClaimed()) await term.confirm();
     if (isOtherNamed() || isClaimed()) await this.#diverge(!isOtherNamed());
-    this.#noteContest(signs.isContested);
-    return signs;
+    this.#noteContest(markers.isContested);
+    return markers;
   }
 
   /**
@@ -205,37 +206,37 @@ export class Guard {
    * have uploaded it, so a quorum must first confirm this one.
    */
   async #isAhead(index: number): Promise<boolean> {
-    const { replica } = this.#lead.deps;
-    if (index > replica.appliedIndex) await this.#lead.confirm();
+    const { replica } = this.#term.deps;
+    if (index > replica.appliedIndex) await this.#term.confirm();
     return index > replica.appliedIndex;
   }
 
   /** Compares a committed entry with the log's. A reclaimed one proves nothing: if this is a copy, its original will notice. */
   async #differs(index: number, checksum: number): Promise<boolean> {
-    const lead = this.#lead;
-    const { replica } = lead.deps;
+    const term = this.#term;
+    const { replica } = term.deps;
     if (await this.#isAhead(index)) return true;
-    lead.check();
+    term.check();
     const { compacted } = replica.log.segments;
     if (index < compacted.index) return false;
-    const { checksum: own } = index > compacted.index ? await readHeader(lead, index) : compacted;
+    const { checksum: own } = index > compacted.index ? await readHeader(term, index) : compacted;
     return own !== checksum;
   }
 
   #passed(checkedMs: number): void {
-    this.#lead.check();
-    this.#lead.deps.status.fence = undefined;
+    this.#term.check();
+    this.#term.deps.status.fence = undefined;
     this.#checkedMs = checkedMs;
   }
 
   async #contest(): Promise<void> {
-    const { bucket, clusterId } = this.#lead;
+    const { bucket, clusterId } = this.#term;
     await bucket.put(contestKey(clusterId), encodeText(clusterId));
     this.#noteContest(true);
   }
 
   #noteContest(isContested: boolean): void {
-    const { logger, status } = this.#lead.deps;
+    const { logger, status } = this.#term.deps;
     if (isContested && !status.isContested) logger.error("bucket_contested");
     status.isContested = isContested;
   }
@@ -246,23 +247,23 @@ export class Guard {
    * @param mayBeOriginal False: the other has gone on from their common past without a restart, or an operator has named it.
    */
   async #diverge(mayBeOriginal: boolean): Promise<never> {
-    const lead = this.#lead;
+    const term = this.#term;
     // No upload or deletion may begin while the verdict is stored.
-    lead.deps.status.fence ??= "unchecked";
+    term.deps.status.fence ??= "unchecked";
     if (mayBeOriginal) await this.#contest();
-    await changeClaims(lead, () => ({ fencedAt: lead.deps.settings.place }));
+    await changeClaims(term, () => ({ fencedAt: term.deps.settings.place }));
     this.#fence("diverged");
   }
 
   #refuseIfDiverged(): void {
-    const { replica, settings, status } = this.#lead.deps;
+    const { replica, settings, status } = this.#term.deps;
     if (status.fence === "diverged" || claimsOf(replica).fencedAt === settings.place)
       this.#fence("diverged");
   }
 
   #fence(fence: Exclude<Fence, "unchecked">): never {
-    const { logger, status } = this.#lead.deps;
-    this.#lead.check();
+    const { logger, status } = this.#term.deps;
+    this.#term.check();
     if (status.fence !== fence) logger.error(FENCES[fence].event);
     status.fence = fence;
     throw new NotNow(FENCES[fence].why);

@@ -7,7 +7,7 @@ import { FatalError } from "../../../base/lib/fatal.ts";
 import { heirKey, heirRecordKey } from "../layout.ts";
 import { type Bucket, BucketError } from "../port.ts";
 import { listClusters } from "./catalog.ts";
-import { readSigns } from "./signs.ts";
+import { readMarkers } from "./markers.ts";
 
 /** The cluster that has taken over a folder. */
 export interface Heir {
@@ -21,7 +21,7 @@ export type Heirs = ReadonlyMap<string, Heir | undefined>;
 
 /** Reads the heir of a folder. */
 export async function readHeir(bucket: Bucket, folder: string): Promise<Heir | undefined> {
-  const { hasHeir, heirs } = await readSigns(bucket, folder);
+  const { hasHeir, heirs } = await readMarkers(bucket, folder);
   if (!hasHeir) return undefined;
   const id = decodeText(await bucket.get(heirKey(folder))).trim();
   return { id, isRecorded: heirs.includes(id) };

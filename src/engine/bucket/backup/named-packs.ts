@@ -13,8 +13,8 @@ const NAMED_MAX = 100;
  */
 type Verdict = "named" | "condemned" | "unknown";
 
-/** Returns the function that judges the packs in the folder of a cluster. */
-export function judgeBy(
+/** Returns the function that classifies the packs in the folder of a cluster. */
+export function classifyPacks(
   { topicIdMax, topics }: NamedPacks,
   folder: string,
 ): (pack: PackName) => Verdict {

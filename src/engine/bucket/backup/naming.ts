@@ -14,32 +14,32 @@ import {
   namedKey,
 } from "../layout.ts";
 import { listAll } from "../port.ts";
+import type { BackupTerm } from "./backup-term.ts";
 import { foldersOf, packsOf } from "./catalog.ts";
 import { changeClaims, claimsOf, foreignAmong } from "./claims.ts";
 import { ownerOf, readHeir, readHeirs, recordHeir } from "./heirs.ts";
-import type { Loops } from "./loops.ts";
-import { readSigns } from "./signs.ts";
+import { readMarkers } from "./markers.ts";
 
 type Outcome = Promise<Result<BucketClaimed, Refusal>>;
 
 const unconfirmed = (why: string) => fail(refuse("confirmation_needed", why));
 
 /** Carries out the command. No other work of the backup may run meanwhile. It can be repeated after an error. */
-export const claimFolder = (lead: Loops, { folder, isForced }: BucketClaim): Outcome =>
-  folder === undefined || folder === lead.clusterId
-    ? claimOwn(lead, isForced)
-    : claimOther(lead, folder, isForced);
+export const claimFolder = (term: BackupTerm, { folder, isForced }: BucketClaim): Outcome =>
+  folder === undefined || folder === term.clusterId
+    ? claimOwn(term, isForced)
+    : claimOther(term, folder, isForced);
 
-async function claimOwn(lead: Loops, isForced: boolean): Outcome {
-  const { bucket, clusterId: folder, deps } = lead;
+async function claimOwn(term: BackupTerm, isForced: boolean): Outcome {
+  const { bucket, clusterId: folder, deps } = term;
   const { replica, settings, status, writer } = deps;
-  const signs = await readSigns(bucket, folder);
+  const markers = await readMarkers(bucket, folder);
   const claims = claimsOf(replica);
   const heir = await readHeir(bucket, folder);
-  const foreign = foreignAmong(signs.claims, claims);
+  const foreign = foreignAmong(markers.claims, claims);
   const isShared =
     foreign.length > 0 || claims.fencedAt === settings.place || status.fence === "diverged";
-  const lacksPacks = !signs.hasPacks && foldersOf(packsOf(replica.state)).has(folder);
+  const lacksPacks = !markers.hasPacks && foldersOf(packsOf(replica.state)).has(folder);
   const why = [
     heir &&
       `Cluster ${heir.id} has taken over this cluster, and would lose the packs that this one deletes`,
@@ -58,23 +58,23 @@ async function claimOwn(lead: Loops, isForced: boolean): Outcome {
         deletedCount += 1;
       }
   const named = writer();
-  await changeClaims(lead, () => ({ named, ...(isShared && { lineage: named }) }));
+  await changeClaims(term, () => ({ named, ...(isShared && { lineage: named }) }));
   if (claimsOf(replica).named === named)
     await bucket.put(namedKey(folder, named), encodeText(folder));
   await bucket.put(markerKey(folder), encodeText(folder));
-  for (const nonce of signs.named) await bucket.delete(namedKey(folder, nonce));
+  for (const nonce of markers.named) await bucket.delete(namedKey(folder, nonce));
   for (const claim of foreign) await bucket.delete(claimKey(folder, claim));
-  if (signs.isContested) await bucket.delete(contestKey(folder));
-  if (signs.hasHeir) await bucket.delete(heirKey(folder));
-  await changeClaims(lead, () => ({ fencedAt: undefined }));
+  if (markers.isContested) await bucket.delete(contestKey(folder));
+  if (markers.hasHeir) await bucket.delete(heirKey(folder));
+  await changeClaims(term, () => ({ fencedAt: undefined }));
   status.fence = "unchecked";
   status.isContested = false;
   deps.logger.warn("bucket_claimed", { folder, deleted_objects: deletedCount });
   return succeed({ folder, deletedCount });
 }
 
-async function claimOther(lead: Loops, folder: string, isForced: boolean): Outcome {
-  const { bucket, clusterId, deps } = lead;
+async function claimOther(term: BackupTerm, folder: string, isForced: boolean): Outcome {
+  const { bucket, clusterId, deps } = term;
   const heirs = await readHeirs(bucket);
   if (!heirs.has(folder)) return fail(refuse("not_found", `The bucket has no folder ${folder}`));
   if (heirs.get(clusterId) !== undefined)

@@ -3,9 +3,9 @@
 // clock measures it.
 
 import { windowKey } from "../layout.ts";
+import { type BackupTerm, intervalsOf, isPassing } from "./backup-term.ts";
 import { type Claims, changeClaims, claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
-import { isPassing, type Loops, rhythmOf } from "./loops.ts";
 
 /** Each step of the period ends with a check, so an outage of the bucket counts for one step at most. */
 const STEPS = 8;
@@ -14,18 +14,18 @@ const STEPS = 8;
 export class Notice {
   /** The index of the horizon that waits for the period; 0 if none does. */
   wantedIndex = 0;
-  readonly #lead: Loops;
+  readonly #term: BackupTerm;
   readonly #guard: Guard;
   #isOver = false;
 
-  constructor(lead: Loops, guard: Guard) {
-    this.#lead = lead;
+  constructor(term: BackupTerm, guard: Guard) {
+    this.#term = term;
     this.#guard = guard;
   }
 
   /** The highest index that the horizon may have. */
   get clearedIndex(): number {
-    return this.#isOver ? Infinity : (claimsOf(this.#lead.deps.replica).clearedIndex ?? 0);
+    return this.#isOver ? Infinity : (claimsOf(this.#term.deps.replica).clearedIndex ?? 0);
   }
 
   /** Whether the period has ended while a horizon waited for it. */
@@ -35,23 +35,23 @@ export class Notice {
 
   /** The leader's claim must be in the bucket. */
   start(): void {
-    const [lead, guard] = [this.#lead, this.#guard];
-    const { settings } = lead.deps;
-    const { checkIntervalMs, sweepMs } = rhythmOf(lead.deps, Math.max(0, ...guard.windows));
+    const [term, guard] = [this.#term, this.#guard];
+    const { settings } = term.deps;
+    const { checkIntervalMs, sweepMs } = intervalsOf(term.deps, Math.max(0, ...guard.windows));
     // An idle leader looks at every sweep, and may miss one.
     const periodMs = 2 * sweepMs + checkIntervalMs;
-    lead.run(async () => {
+    term.run(async () => {
       for (let step = 0; step < STEPS && periodMs > 0; step++) {
-        await lead.sleep(periodMs / STEPS);
-        await lead.persist("notice", () => guard.permit(0));
+        await term.sleep(periodMs / STEPS);
+        await term.persist("notice", () => guard.permit(0));
         // A change that has failed may still be committed, so it is not repeated.
         if (this.wantedIndex > this.clearedIndex)
-          await changeClaims(lead, (claims) => this.#afterStep(claims)).catch(unlessPassing);
+          await changeClaims(term, (claims) => this.#afterStep(claims)).catch(unlessPassing);
       }
       this.#isOver = true;
       const others = guard.windows.filter((keepMs) => keepMs !== settings.keepMs);
-      const keys = others.map((keepMs) => windowKey(lead.clusterId, keepMs));
-      await lead.persist("notice", () => guard.deleteAll(keys), { restMs: sweepMs });
+      const keys = others.map((keepMs) => windowKey(term.clusterId, keepMs));
+      await term.persist("notice", () => guard.deleteAll(keys), { restMs: sweepMs });
     });
   }
 

@@ -3,10 +3,10 @@
 import { viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { newEntryHeader, readEntryHeader } from "../../log/mod.ts";
 import { type LogName, logKey } from "../layout.ts";
+import { type BackupTerm, STEP_BYTES } from "./backup-term.ts";
 import type { IndexRange } from "./catalog.ts";
 import type { Found } from "./chain.ts";
 import type { Guard } from "./guard.ts";
-import { type Loops, STEP_BYTES } from "./loops.ts";
 
 /** The name under which the log remembers this reader's position. No node can have it as its id. */
 const READER = "(bucket)";
@@ -31,7 +31,7 @@ export class Shipper {
   wantedIndex = 0;
   /** Bytes of the log since the last checkpoint began. */
   bytes = 0;
-  readonly #lead: Loops;
+  readonly #term: BackupTerm;
   readonly #guard: Guard;
   /** The time of the oldest entry that waits for its upload. */
   #oldestMs: number | undefined;
@@ -39,8 +39,8 @@ export class Shipper {
   #inheritedMs: number | undefined;
 
   /** @param lackingMs See the getter. */
-  constructor(lead: Loops, guard: Guard, lackingMs: number) {
-    this.#lead = lead;
+  constructor(term: BackupTerm, guard: Guard, lackingMs: number) {
+    this.#term = term;
     this.#guard = guard;
     this.#inheritedMs = lackingMs;
   }
@@ -54,7 +54,7 @@ export class Shipper {
 
   /** The time of the oldest committed entry that is not uploaded; `Infinity` without one. */
   #waitingMs(): number {
-    const { appliedChain } = this.#lead.deps.replica;
+    const { appliedChain } = this.#term.deps.replica;
     if (appliedChain.index <= this.shipped) return Infinity;
     this.#oldestMs ??= appliedChain.timestampMs;
     return this.#oldestMs;
@@ -62,9 +62,9 @@ export class Shipper {
 
   /** Continues after what the bucket has. The entries before the first checkpoint are not needed. */
   start(found: Found): void {
-    const lead = this.#lead;
+    const term = this.#term;
     const { done, newest, shipped, gap, bytes, lackingMs } = found;
-    this.shipped = shipped ?? lead.deps.replica.appliedIndex;
+    this.shipped = shipped ?? term.deps.replica.appliedIndex;
     this.logFrom = newest?.first ?? this.shipped + 1;
     this.bytes = bytes;
     if (done === undefined)
@@ -72,18 +72,18 @@ export class Shipper {
     else if (gap !== undefined) this.lose(gap, lackingMs);
     else this.#oldestMs = lackingMs;
     this.#inheritedMs = undefined;
-    lead.run(async () => {
+    term.run(async () => {
       // The entries that an earlier leader left behind are late already.
       for (let isDue = true; ; isDue = this.#isDue()) {
-        if (!isDue) await lead.until(() => this.#isDue());
-        await lead.persist("upload", () => this.#ship());
+        if (!isDue) await term.until(() => this.#isDue());
+        await term.persist("upload", () => this.#ship());
       }
     });
   }
 
   /** Reports that the bucket lacks entries, or else the newest checkpoint. @param sinceMs See `Found.lackingMs`. */
   lose(lost: IndexRange | undefined, sinceMs: number | undefined): void {
-    const { logger, replica, status } = this.#lead.deps;
+    const { logger, replica, status } = this.#term.deps;
     const { flaw } = this;
     status.backupGaps += 1;
     if (lost === undefined) logger.error("checkpoint_lost");
@@ -97,12 +97,12 @@ export class Shipper {
   }
 
   get #objectBytes(): number {
-    const { settings, tuning } = this.#lead.deps;
+    const { settings, tuning } = this.#term.deps;
     return Math.min(tuning.logObjectBytes, Math.ceil(settings.memoryBytes / 16));
   }
 
   #isDue(): boolean {
-    const { replica, settings } = this.#lead.deps;
+    const { replica, settings } = this.#term.deps;
     const { appliedIndex, log, time } = replica;
     if (appliedIndex <= this.shipped) return false;
     if (time.now() - this.#waitingMs() >= settings.intervalMs) return true;
@@ -115,26 +115,26 @@ export class Shipper {
   }
 
   async #ship(): Promise<void> {
-    const lead = this.#lead;
-    const { replica, status, zstd } = lead.deps;
+    const term = this.#term;
+    const { replica, status, zstd } = term.deps;
     await this.#guard.permit();
-    lead.check();
+    term.check();
     if (this.shipped + 1 < replica.log.firstIndex) this.#skip();
     const { appliedIndex } = replica;
     const startedMs = replica.time.now();
     const read = await this.#read(appliedIndex);
     if (read === undefined) {
-      await lead.until(() => true);
+      await term.until(() => true);
       return;
     }
     const { name, plain } = read;
-    const key = logKey(lead.clusterId, name);
+    const key = logKey(term.clusterId, name);
     const heldBytes = 2 * plain.length;
     status.backupBytes += heldBytes;
     try {
       const stored = await zstd.compress(plain);
       this.#guard.uploaded.add(key);
-      await lead.bucket.put(key, stored);
+      await term.bucket.put(key, stored);
     } finally {
       status.backupBytes -= heldBytes;
     }
@@ -147,7 +147,7 @@ export class Shipper {
 
   /** Gives up the entries that were reclaimed before their upload, and all that the next checkpoint contains. */
   #skip(): void {
-    const last = this.#lead.deps.replica.appliedIndex;
+    const last = this.#term.deps.replica.appliedIndex;
     this.lose({ first: this.shipped + 1, last }, this.#waitingMs());
     this.shipped = last;
     this.logFrom = last + 1;
@@ -158,7 +158,7 @@ export class Shipper {
   async #read(
     lastIndex: number,
   ): Promise<{ readonly name: LogName; readonly plain: Uint8Array } | undefined> {
-    const { log } = this.#lead.deps.replica;
+    const { log } = this.#term.deps.replica;
     const first = this.shipped + 1;
     const objectBytes = this.#objectBytes;
     // The last entry may pass the limit, and an entry is never split. Spare room usually saves a copy of the whole.
@@ -185,7 +185,7 @@ export class Shipper {
       log.entries.release(span);
       for (const view = viewOf(plain); at < length; at += header.bytes)
         readEntryHeader(view, at, header);
-      await this.#lead.breathe();
+      await this.#term.breathe();
       if (span.lastIndex < next) break;
       next = span.lastIndex + 1;
     }

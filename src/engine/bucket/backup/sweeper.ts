@@ -26,13 +26,13 @@ import {
 import { recordOnlySource } from "../legacy.ts";
 import type { Rounds } from "../packs/rounds.ts";
 import { type ListedObject, listAll } from "../port.ts";
+import { type BackupTerm, intervalsOf } from "./backup-term.ts";
 import { type Done, listCheckpoints, type NamedPacks, packsOf } from "./catalog.ts";
 import { readOwnDone } from "./chain.ts";
 import { changeClaims, claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
 import { ownerOf, readHeirs } from "./heirs.ts";
-import { type Loops, rhythmOf } from "./loops.ts";
-import { judgeBy, listPacks } from "./named-packs.ts";
+import { classifyPacks, listPacks } from "./named-packs.ts";
 import { Notice } from "./notice.ts";
 import { Trimmer } from "./trimmer.ts";
 
@@ -43,7 +43,7 @@ const ENDED_WRITERS_MAX = 256;
 
 /** The deletions of one term. */
 export class Sweeper {
-  readonly lead: Loops;
+  readonly term: BackupTerm;
   readonly #guard: Guard;
   readonly #trimmer: Trimmer;
   readonly #notice: Notice;
@@ -51,32 +51,32 @@ export class Sweeper {
   /** When all packs were last listed, and the index of the horizon then. */
   #listed = { atMs: -Infinity, index: 0 };
 
-  constructor(lead: Loops, guard: Guard, rounds: Rounds) {
-    this.lead = lead;
+  constructor(term: BackupTerm, guard: Guard, rounds: Rounds) {
+    this.term = term;
     this.#guard = guard;
     this.#rounds = rounds;
-    this.#notice = new Notice(lead, guard);
-    this.#trimmer = new Trimmer(lead, guard);
+    this.#notice = new Notice(term, guard);
+    this.#trimmer = new Trimmer(term, guard);
   }
 
   start(): void {
-    const { lead } = this;
+    const { term } = this;
     this.#notice.start();
     this.#trimmer.start();
-    lead.run(async () => {
+    term.run(async () => {
       for (;;) {
-        const { sweepMs } = rhythmOf(lead.deps);
-        await lead.persist("delete", () => this.#sweep(), { restMs: sweepMs / 12 });
-        const untilMs = lead.nowMs + sweepMs;
-        await lead.until(() => lead.nowMs >= untilMs || this.#notice.hasEndedWait);
+        const { sweepMs } = intervalsOf(term.deps);
+        await term.persist("delete", () => this.#sweep(), { restMs: sweepMs / 12 });
+        const untilMs = term.nowMs + sweepMs;
+        await term.until(() => term.nowMs >= untilMs || this.#notice.hasEndedWait);
       }
     });
   }
 
   async #sweep(): Promise<void> {
-    const { clusterId, nowMs, deps } = this.lead;
+    const { clusterId, nowMs, deps } = this.term;
     await this.#guard.permit(0);
-    const names = await listCheckpoints(this.lead.bucket, clusterId);
+    const names = await listCheckpoints(this.term.bucket, clusterId);
     const found = await this.#horizonOf(names);
     // The checkpoint may be that of a copy.
     const horizon = deps.status.isContested ? undefined : found;
@@ -86,7 +86,7 @@ export class Sweeper {
     for (const name of names) if (name.index < index) await this.#deleteCheckpoint(clusterId, name);
     await this.#guard.deleteAll(this.#logKeys(clusterId, index));
     await this.#deleteOldClaims();
-    if (index === this.#listed.index && nowMs - this.#listed.atMs < rhythmOf(deps).checkpointMs)
+    if (index === this.#listed.index && nowMs - this.#listed.atMs < intervalsOf(deps).checkpointMs)
       return;
     const inherited = await this.#inherited();
     await this.deletePacks(horizon ?? NO_HORIZON, index);
@@ -98,14 +98,14 @@ export class Sweeper {
   }
 
   async #horizonOf(names: readonly CheckpointName[]): Promise<Done | undefined> {
-    const { deps } = this.lead;
+    const { deps } = this.term;
     const nowMs = deps.replica.time.now();
     const { clearedIndex } = this.#notice;
     let wantedIndex = 0;
     let oldest: Done | undefined;
     let horizon: Done | undefined;
     for (const name of names) {
-      const done = await readOwnDone(this.lead, name);
+      const done = await readOwnDone(this.term, name);
       if (done === undefined) continue;
       oldest ??= done;
       const isOld = done.takenMs <= nowMs - deps.settings.keepMs;
@@ -121,10 +121,10 @@ export class Sweeper {
 
   /** Deletes the packs in the cluster's own folder that the horizon condemns, or lacks although their writer had ended before its `index`. */
   async deletePacks(horizon: NamedPacks, index = 0): Promise<void> {
-    const { bucket, clusterId, deps } = this.lead;
+    const { bucket, clusterId, deps } = this.term;
     const [before, now] = [
-      judgeBy(horizon, clusterId),
-      judgeBy(packsOf(deps.replica.state), clusterId),
+      classifyPacks(horizon, clusterId),
+      classifyPacks(packsOf(deps.replica.state), clusterId),
     ];
     const { endedWriters = {} } = claimsOf(deps.replica);
     const writers = new Set<string>();
@@ -140,22 +140,22 @@ export class Sweeper {
       .slice(0, ENDED_WRITERS_MAX);
     if (ended.every((writer) => writer in endedWriters)) return;
     // If this node still leads after the listing, no writer in it is that of a later leader.
-    await this.lead.confirm();
+    await this.term.confirm();
     const ends = ended.map((one) => [one, endedWriters[one] ?? deps.replica.appliedIndex + 1]);
-    await changeClaims(this.lead, () => ({ endedWriters: Object.fromEntries(ends) }));
+    await changeClaims(this.term, () => ({ endedWriters: Object.fromEntries(ends) }));
   }
 
   /** Those that the log has dropped. They prove nothing any more. */
   async #deleteOldClaims(): Promise<void> {
-    const { clusterId, deps } = this.lead;
+    const { clusterId, deps } = this.term;
     const first = claimsOf(deps.replica).history[0]?.number ?? 0;
-    const old = this.#guard.signs?.claims.filter(({ number }) => number < first) ?? [];
+    const old = this.#guard.markers?.claims.filter(({ number }) => number < first) ?? [];
     await this.#guard.deleteAll(old.map((claim) => claimKey(clusterId, claim)));
   }
 
   /** The other folders that this cluster owns beyond doubt. Reports the others that it has taken over. */
   async #inherited(): Promise<readonly string[]> {
-    const { bucket, clusterId, deps } = this.lead;
+    const { bucket, clusterId, deps } = this.term;
     const heirs = await recordOnlySource(bucket, await readHeirs(bucket), clusterId);
     const taken = [...heirs.keys()].filter(
       (folder) => folder !== clusterId && ownerOf(heirs, folder).id === clusterId,
@@ -169,17 +169,17 @@ export class Sweeper {
 
   /** Deletes all that the horizon does not name in a folder that this cluster has taken over. Nobody adds packs there. */
   async #sweepInherited(folder: string, horizon: NamedPacks): Promise<void> {
-    const { bucket } = this.lead;
+    const { bucket } = this.term;
     for (const name of await listCheckpoints(bucket, folder))
       await this.#deleteCheckpoint(folder, name);
     await this.#guard.deleteAll(this.#logKeys(folder, Infinity));
-    const judge = judgeBy(horizon, folder);
-    await this.#deleteIf(listPacks(bucket, folder), (pack) => judge(pack) !== "named");
+    const classify = classifyPacks(horizon, folder);
+    await this.#deleteIf(listPacks(bucket, folder), (pack) => classify(pack) !== "named");
   }
 
   async #deleteCheckpoint(folder: string, name: CheckpointName): Promise<void> {
     await this.#guard.delete(checkpointKey(folder, name, "done"));
-    await this.#deleteIf(listAll(this.lead.bucket, checkpointFolder(folder, name)), () => true);
+    await this.#deleteIf(listAll(this.term.bucket, checkpointFolder(folder, name)), () => true);
   }
 
   #deleteIf<T extends ListedObject>(
@@ -193,7 +193,7 @@ export class Sweeper {
   }
 
   async *#logKeys(folder: string, upTo: number): AsyncGenerator<string> {
-    for await (const { key } of listAll(this.lead.bucket, logFolder(folder))) {
+    for await (const { key } of listAll(this.term.bucket, logFolder(folder))) {
       const name = parseLogKey(key);
       if (name === undefined) continue;
       if (name.first > upTo) return;

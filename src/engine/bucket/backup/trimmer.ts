@@ -7,10 +7,10 @@ import { HEAD_BYTES_MAX, joinPack, type PackHead, parseHead } from "../packs/for
 import { isDamaged } from "../packs/gets.ts";
 import { hasDeleted, trimPack } from "../packs/trim.ts";
 import { BucketError, type BucketErrorKind } from "../port.ts";
+import { type BackupTerm, intervalsOf } from "./backup-term.ts";
 import { type Done, packsOf } from "./catalog.ts";
 import type { Guard } from "./guard.ts";
-import { type Loops, rhythmOf } from "./loops.ts";
-import { judgeBy, listPacks } from "./named-packs.ts";
+import { classifyPacks, listPacks } from "./named-packs.ts";
 
 /** An object of a pack. */
 type Version = PackName & { readonly key: string; readonly bytes: number };
@@ -26,7 +26,7 @@ const OF_ONE_PACK: readonly BucketErrorKind[] = ["missing", "damaged", "archived
 
 /** The trimming of one term. It has its own loop, so that a long pass delays no deletion. */
 export class Trimmer {
-  readonly #lead: Loops;
+  readonly #term: BackupTerm;
   readonly #guard: Guard;
   #wanted: { readonly horizon: Done; readonly folders: readonly string[] } | undefined;
   /** By folder and topic. It only saves requests. */
@@ -35,18 +35,18 @@ export class Trimmer {
   #stored = "";
   #spentBytes = 0;
 
-  constructor(lead: Loops, guard: Guard) {
-    this.#lead = lead;
+  constructor(term: BackupTerm, guard: Guard) {
+    this.#term = term;
     this.#guard = guard;
   }
 
   start(): void {
-    const lead = this.#lead;
-    lead.run(async () => {
+    const term = this.#term;
+    term.run(async () => {
       for (;;) {
-        await lead.until(() => this.#wanted !== undefined);
-        await lead.persist("erase", () => this.#pass(), {
-          restMs: rhythmOf(lead.deps).sweepMs / 12,
+        await term.until(() => this.#wanted !== undefined);
+        await term.persist("erase", () => this.#pass(), {
+          restMs: intervalsOf(term.deps).sweepMs / 12,
         });
       }
     });
@@ -58,7 +58,7 @@ export class Trimmer {
   }
 
   async #pass(): Promise<void> {
-    const { bucket, deps } = this.#lead;
+    const { bucket, deps } = this.#term;
     const wanted = this.#wanted;
     if (wanted === undefined) return;
     const { horizon, folders } = wanted;
@@ -66,8 +66,8 @@ export class Trimmer {
     const known = new Map<string, Trimmed>();
     for (const folder of startsOf.size === 0 ? [] : folders) {
       const [before, now] = [
-        judgeBy(horizon, folder),
-        judgeBy(packsOf(deps.replica.state), folder),
+        classifyPacks(horizon, folder),
+        classifyPacks(packsOf(deps.replica.state), folder),
       ];
       const failed = new Set<number>();
       for await (const versions of byPack(listPacks(bucket, folder))) {
@@ -104,7 +104,7 @@ export class Trimmer {
     versions: readonly [Version, ...Version[]],
     startOffsets: readonly number[],
   ): Promise<PackHead | undefined> {
-    const { deps } = this.#lead;
+    const { deps } = this.#term;
     const [oldest] = versions;
     const newest = versions.at(-1) ?? oldest;
     if (newest !== oldest && newest.key === this.#stored) {
@@ -138,20 +138,20 @@ export class Trimmer {
     head: PackHead,
     startOffsets: readonly number[],
   ): Promise<boolean> {
-    const lead = this.#lead;
-    const { settings, status, zstd } = lead.deps;
-    const untilMs = lead.nowMs + (1000 * source.bytes) / settings.bytesPerSecond;
+    const term = this.#term;
+    const { settings, status, zstd } = term.deps;
+    const untilMs = term.nowMs + (1000 * source.bytes) / settings.bytesPerSecond;
     const spend = (bytes: number): Promise<void> => this.#spend(bytes);
     status.backupBytes += 2 * source.bytes;
     try {
       const pieces = await twice(async () =>
-        trimPack(await lead.bucket.get(source.key), head, startOffsets, { zstd, spend }),
+        trimPack(await term.bucket.get(source.key), head, startOffsets, { zstd, spend }),
       );
       const pack = await joinPack(pieces, spend);
-      await lead.until(() => lead.nowMs >= untilMs);
+      await term.until(() => term.nowMs >= untilMs);
       await this.#guard.permit();
       if (status.isContested) return false;
-      await lead.bucket.put(key, pack);
+      await term.bucket.put(key, pack);
       return true;
     } finally {
       status.backupBytes -= 2 * source.bytes;
@@ -160,7 +160,7 @@ export class Trimmer {
 
   #head(key: string, name: PackName): Promise<PackHead> {
     return twice(async () => {
-      const bytes = await this.#lead.bucket.get(key, { start: 0, length: HEAD_BYTES_MAX });
+      const bytes = await this.#term.bucket.get(key, { start: 0, length: HEAD_BYTES_MAX });
       const head = parseHead(bytes, name);
       if (head === undefined)
         throw new BucketError("damaged", `The directory of ${key} is damaged`);
@@ -169,11 +169,11 @@ export class Trimmer {
   }
 
   async #spend(bytes: number): Promise<void> {
-    await this.#lead.breathe();
+    await this.#term.breathe();
     this.#spentBytes += bytes;
-    if (this.#spentBytes < this.#lead.deps.tuning.packStepBytes) return;
+    if (this.#spentBytes < this.#term.deps.tuning.packStepBytes) return;
     this.#spentBytes = 0;
-    await this.#lead.until(() => true);
+    await this.#term.until(() => true);
   }
 }
 

@@ -25,20 +25,20 @@ const EVENTS = {
 export class NotNow extends Error {}
 
 /** How often the backup does each kind of work. A short window shortens all of them. */
-export const rhythmOf = ({ settings, tuning }: BucketDependencies, keepMs = settings.keepMs) => ({
+export const intervalsOf = ({ settings, tuning }: BucketDependencies, keepMs = settings.keepMs) => ({
   checkIntervalMs: Math.min(tuning.checkIntervalMs, keepMs / 3),
   sweepMs: Math.min(tuning.sweepMs, keepMs / 6),
   checkpointMs: Math.min(tuning.checkpointMs, keepMs / 3),
 });
 
-/** What the loops of one term share. */
-export class Loops {
+/** One term of a leader, as the loops of its backup see it. */
+export class BackupTerm {
   readonly deps: BucketDependencies;
   readonly clusterId: string;
   readonly bucket: Bucket;
   /** Called when the term ends. */
   onEnd: () => void = () => undefined;
-  readonly #term: Term;
+  readonly #raftTerm: Term;
   readonly #waiting = new Map<() => void, () => boolean>();
   #isEnded = false;
 
@@ -46,7 +46,7 @@ export class Loops {
     const { bucket, replica } = deps;
     this.deps = deps;
     this.clusterId = replica.self.clusterId;
-    this.#term = replica.leadership.term();
+    this.#raftTerm = replica.leadership.term();
     this.bucket = {
       put: (key, bytes) => this.during(() => bucket.put(key, bytes)),
       get: (key, range) => this.during(() => bucket.get(key, range)),
@@ -56,7 +56,7 @@ export class Loops {
   }
 
   get isOver(): boolean {
-    return this.#isEnded || this.#term.isOver;
+    return this.#isEnded || this.#raftTerm.isOver;
   }
 
   get nowMs(): number {

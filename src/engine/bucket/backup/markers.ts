@@ -6,12 +6,12 @@ import {
   heirKey,
   markerKey,
   packFolder,
-  parseSignKey,
+  parseMarkerKey,
 } from "../layout.ts";
 import { type Bucket, listLevel } from "../port.ts";
 
 /** What the top of a folder has. */
-export interface Signs {
+export interface Markers {
   readonly hasMarker: boolean;
   readonly hasPacks: boolean;
   readonly hasHeir: boolean;
@@ -27,11 +27,11 @@ export interface Signs {
 }
 
 /** Lists the top of a folder. */
-export async function readSigns(bucket: Bucket, folder: string): Promise<Signs> {
+export async function readMarkers(bucket: Bucket, folder: string): Promise<Markers> {
   const { objects, folders } = await listLevel(bucket, `${folder}/`);
   const keys = objects.map(({ key }) => key);
-  const signs = keys.flatMap((key) => parseSignKey(key) ?? []);
-  const of = (wanted: string) => signs.filter(({ kind }) => kind === wanted);
+  const markers = keys.flatMap((key) => parseMarkerKey(key) ?? []);
+  const of = (wanted: string) => markers.filter(({ kind }) => kind === wanted);
   return {
     hasMarker: keys.includes(markerKey(folder)),
     hasPacks: folders.includes(packFolder(folder)),

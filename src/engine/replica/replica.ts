@@ -350,7 +350,7 @@ export class Replica {
   readonly #matchOf = (nodeId: string): number => this.raft.progress.get(nodeId)?.matchIndex ?? 0;
 
   /** Closes this replica once no disk operation is in flight, so that a new replica can open the files. Returns false if it must still wait. */
-  #isOver(): boolean {
+  #tryClose(): boolean {
     this.gate.isReady = false;
     this.#complete();
     if (!this.log.isQuiet) return false;
@@ -370,7 +370,7 @@ export class Replica {
   #reincarnate(): void {
     // The node reads no message until its jobs have ended, so it must not start further ones.
     this.log.jobs.isEnding = true;
-    if (!this.#isOver()) return;
+    if (!this.#tryClose()) return;
     this.log.reincarnate({
       ...this.consensus.identity.meta,
       incarnation: this.#options.randomId(),
@@ -384,7 +384,7 @@ export class Replica {
 
   /** Replaces this node's log by a complete snapshot from a peer. */
   #makeWay(incoming: IncomingFiles): void {
-    if (!this.#isOver()) return;
+    if (!this.#tryClose()) return;
     this.log.replaceBy(incoming);
     const { index } = incoming.offer;
     this.logger.info("files_installed", { index });

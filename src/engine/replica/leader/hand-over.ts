@@ -1,8 +1,13 @@
 // Passes the lead to another voter: on request, when this node stops, when its disk is full or stalls, and for a higher priority.
 //
-// Every cause takes the same steps. The leader probes the disks of its peers while writes go on. Once a successor and a majority
-// have answered, writes pause, and Raft lets the successor stand. The attempt ends when the next leader is known.
-// Only availability depends on this file: Raft is safe whoever is told to stand. DESIGN.md states the rules.
+// An attempt passes the same phases for every cause:
+//
+// 1. `probing`: the leader probes the disks of its peers while writes go on.
+// 2. `paused`: a successor and a majority have answered. Writes pause, and Raft lets the successor stand.
+// 3. `electing`: this node no longer leads. The attempt ends when the next leader is known.
+//
+// `CAUSES` has all that differs by cause. Only availability depends on this file: Raft is safe whoever is told to stand.
+// DESIGN.md states the rules.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -12,15 +17,37 @@ import type { Gate } from "../gate.ts";
 import type { DiskWatch } from "../time/disk-watch.ts";
 import type { Health } from "./health.ts";
 
-/** The causes, as the log names them. */
-const CAUSES = {
-  request: "requested",
-  stop: "the node stops",
-  full: "the disk is full",
-  stall: "the disk does not answer",
-  priority: "priority",
-} as const;
-type Cause = keyof typeof CAUSES;
+type Cause = "request" | "stop" | "full" | "stall" | "priority";
+
+/** What the cause of an attempt changes. */
+interface Rules {
+  /** The cause, as the log names it. */
+  readonly why: string;
+  /** This node's disk is in trouble. That is logged as a warning, and nobody waits for the outcome: attempts go on while it lasts. */
+  readonly isOfDisk?: true;
+  /** This node cannot store a vote, so the others must be a majority without it. It yields only once it is stuck. */
+  readonly isStalled?: true;
+  /** A voter that has failed to take over gets no second try. */
+  readonly triesOnce?: true;
+}
+
+const CAUSES: Readonly<Record<Cause, Rules>> = {
+  request: { why: "requested" },
+  stop: { why: "the node stops", triesOnce: true },
+  full: { why: "the disk is full", isOfDisk: true },
+  stall: { why: "the disk does not answer", isOfDisk: true, isStalled: true },
+  priority: { why: "priority" },
+};
+
+/** Writes are paused for a successor. */
+interface Paused {
+  readonly kind: "paused";
+  readonly to: string;
+  /** Whether it stands without the last entries, which this node's disk cannot finish. */
+  readonly isAtOnce: boolean;
+}
+
+type Phase = { readonly kind: "probing" } | Paused | { readonly kind: "electing" };
 
 /** The id of the next leader. */
 type Outcome = Result<string, Refusal>;
@@ -35,10 +62,9 @@ interface Attempt {
   readonly index: number;
   readonly beganMs: number;
   readonly answer: ((outcome: Outcome) => void) | undefined;
+  phase: Phase;
   /** Since when there has been a successor. */
   provenMs?: number | undefined;
-  /** Set once writes are paused. */
-  offer?: { readonly to: string; readonly isAtOnce: boolean };
   /** The last moment at which this node led. */
   ledMs: number;
 }
@@ -77,9 +103,7 @@ export class HandOver {
   get isOwed(): boolean {
     const { consensus, health } = this.#replica;
     if (!health.isStopping || consensus.raft.role !== "leader") return false;
-    return (
-      this.#attempt?.offer !== undefined || this.#mayWork({ cause: "stop", wanted: undefined })
-    );
+    return this.#attempt?.phase.kind === "paused" || this.#mayWork("stop");
   }
 
   /** Hands over to one voter, or to any. Resolves with the id of the next leader, if that is the wanted one. */
@@ -100,24 +124,41 @@ export class HandOver {
 
   /** Begins an attempt if this leader has a cause. Call it regularly. */
   tick(): void {
-    const { consensus, gate, health } = this.#replica;
-    const { log, raft, running, tuning } = consensus;
     const attempt = this.#attempt;
-    if (raft.role !== "leader" || attempt?.offer !== undefined || attempt?.answer !== undefined)
-      return;
-    const restedMs = running.nowMs - this.#lastMs;
-    if (health.isStopping) {
-      if (attempt?.cause !== "stop" && this.isOwed) this.#begin("stop");
-    } else if (log.isFull && gate.isEstablished) {
-      // A new leader must first hear which of its peers are full.
-      const isDue = attempt?.cause !== "full" && restedMs >= tuning.fullIntervalMs;
-      if (isDue && this.#mayWork({ cause: "full", wanted: undefined })) this.#begin("full");
-    } else if (this.#untilStuckMs <= tuning.yieldMs / 2) {
-      if (attempt?.cause !== "stall") this.#begin("stall");
-    } else if (attempt?.cause === "full" || attempt?.cause === "stall") this.#attempt = undefined;
-    else if (attempt === undefined && gate.isLeading && restedMs >= tuning.transferIntervalMs) {
-      const wanted = this.#outranking();
+    if (this.#replica.consensus.raft.role !== "leader") return;
+    // Only a probe that nobody has requested gives way to another cause.
+    if (attempt !== undefined && (attempt.phase.kind !== "probing" || attempt.answer)) return;
+    const cause = this.#urgentCause();
+    if (cause !== undefined) {
+      if (cause !== attempt?.cause && this.#isDue(cause)) this.#begin(cause);
+    } else if (attempt === undefined) {
+      const wanted = this.#isDue("priority") ? this.#outranking() : undefined;
       if (wanted !== undefined) this.#begin("priority", wanted);
+    } else if (CAUSES[attempt.cause].isOfDisk) this.#attempt = undefined;
+  }
+
+  /** Why this node cannot go on leading; undefined if it can. */
+  #urgentCause(): "stop" | "full" | "stall" | undefined {
+    const { consensus, gate, health } = this.#replica;
+    if (health.isStopping) return "stop";
+    if (consensus.log.isFull && gate.isEstablished) return "full";
+    return this.#untilStuckMs <= consensus.tuning.yieldMs / 2 ? "stall" : undefined;
+  }
+
+  /** Whether an attempt may begin now. */
+  #isDue(cause: Exclude<Cause, "request">): boolean {
+    const { running, tuning } = this.#replica.consensus;
+    const restedMs = running.nowMs - this.#lastMs;
+    switch (cause) {
+      case "stop":
+        return this.#mayWork(cause);
+      case "full":
+        // A new leader must first hear which of its peers are full.
+        return restedMs >= tuning.fullIntervalMs && this.#mayWork(cause);
+      case "stall":
+        return true;
+      case "priority":
+        return this.#replica.gate.isLeading && restedMs >= tuning.transferIntervalMs;
     }
   }
 
@@ -136,7 +177,8 @@ export class HandOver {
   #begin(cause: Cause, wanted?: string, answer?: Attempt["answer"]): void {
     const { raft, running } = this.#replica.consensus;
     const [{ term, commitIndex: index }, { nowMs }] = [raft, running];
-    this.#attempt = { cause, wanted, answer, term, index, beganMs: nowMs, ledMs: nowMs };
+    const phase: Phase = { kind: "probing" };
+    this.#attempt = { cause, wanted, answer, phase, term, index, beganMs: nowMs, ledMs: nowMs };
     this.#lastMs = nowMs;
     this.#replica.health.probe();
   }
@@ -162,89 +204,116 @@ export class HandOver {
   ): string | undefined {
     const { log, membership, raft } = this.#replica.consensus;
     const able = membership.voters.filter((nodeId) => nodeId !== raft.nodeId && isAble(nodeId));
-    const isStuck = cause === "stall" || (this.#untilStuckMs <= 0 && !log.isFull);
+    const { isStalled, triesOnce } = CAUSES[cause];
+    const isStuck = isStalled || (this.#untilStuckMs <= 0 && !log.isFull);
     if (able.length + Number(!isStuck) <= membership.voters.length / 2) return undefined;
     const hasFailed = (nodeId: string): boolean => this.#failed.has(nodeId);
     return able
       .filter((id) => id === (wanted ?? id) && this.#matchOf(id) >= index)
-      .filter((id) => cause !== "stop" || !hasFailed(id))
+      .filter((id) => !(triesOnce && hasFailed(id)))
       .sort(
         (a, b) =>
           Number(hasFailed(a)) - Number(hasFailed(b)) || this.#matchOf(b) - this.#matchOf(a),
       )[0];
   }
 
-  #mayWork(attempt: Pick<Attempt, "cause" | "wanted">): boolean {
-    return this.#successor(attempt, (id) => this.#replica.health.mayBeFitSoon(id), 0) !== undefined;
+  /** Whether enough voters are fit, or may soon be, to elect a successor. */
+  #mayWork(cause: Cause, wanted?: string): boolean {
+    const isAble = (nodeId: string): boolean => this.#replica.health.mayBeFitSoon(nodeId);
+    return this.#successor({ cause, wanted }, isAble, 0) !== undefined;
   }
 
   /** Takes the present attempt one step further. */
   turn(): void {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
-    const { raft, running, tuning } = this.#replica.consensus;
-    if (raft.role === "leader" && raft.term === attempt.term) {
-      attempt.ledMs = running.nowMs;
-      const given = this.#givenUp(attempt);
-      if (given === undefined) this.#offer(attempt);
-      else this.#end(failure(given));
-      return;
-    }
-    const { leaderId } = raft;
-    if (leaderId === undefined) {
-      if (running.nowMs - attempt.ledMs > tuning.changeMs)
-        this.#end(failure("No leader was elected in time"));
-    } else if (leaderId !== raft.nodeId && leaderId === (attempt.wanted ?? leaderId))
-      this.#end(succeed(leaderId));
-    else this.#end(failure(`Node ${leaderId} was elected instead`));
+    const { raft, running } = this.#replica.consensus;
+    if (raft.role === "leader" && raft.term === attempt.term) attempt.ledMs = running.nowMs;
+    else attempt.phase = { kind: "electing" };
+    const { phase } = attempt;
+    const outcome =
+      phase.kind === "probing"
+        ? this.#whileProbing(attempt)
+        : phase.kind === "paused"
+          ? this.#whilePaused(attempt, phase)
+          : this.#whileElecting(attempt);
+    if (outcome !== undefined) this.#end(outcome);
   }
 
-  /** Why an attempt cannot go on; undefined if it can. */
-  #givenUp(attempt: Attempt): string | undefined {
+  /** Like the two after it, returns the outcome if the attempt is over. */
+  #whileProbing(attempt: Attempt): Outcome | undefined {
     const { consensus, health } = this.#replica;
-    const { membership, raft, running, tuning } = consensus;
-    const { cause, offer, wanted } = attempt;
-    if (offer !== undefined) {
-      // A successor that stalls may be saving its vote. If writes resumed, it would depose this node and then lose for its shorter log.
-      const isGone = !health.hears(offer.to) || health.of(offer.to) === "stopping";
-      if (raft.transferee !== undefined && !isGone) return undefined;
-      consensus.drive({ kind: "abortTransfer" });
-      this.#failed.add(offer.to);
-      return `Node ${offer.to} did not take over in time`;
+    const { membership, running, tuning } = consensus;
+    const { cause, wanted } = attempt;
+    const ageMs = running.nowMs - attempt.beganMs;
+    if (CAUSES[cause].isOfDisk) {
+      // The next attempt probes again, so that no proof gets old.
+      if (ageMs > 2 * tuning.changeMs) return failure("No voter is better off");
+    } else if (!this.#mayWork(cause, wanted)) {
+      return failure(
+        wanted === undefined || health.mayBeFitSoon(wanted)
+          ? "Too few voters are fit to elect another leader"
+          : `Node ${wanted} cannot take over: it is ${health.of(wanted)}`,
+      );
+    } else if (ageMs > tuning.changeMs) {
+      if (CAUSES[cause].triesOnce) for (const id of membership.voters) this.#failed.add(id);
+      return failure("The successor did not catch up and prove its disk in time");
     }
-    // Nobody waits for these. They begin again while their cause lasts, so that no proof gets old.
-    if (cause === "full" || cause === "stall")
-      return running.nowMs - attempt.beganMs > 2 * tuning.changeMs
-        ? "No voter is better off"
-        : undefined;
-    if (!this.#mayWork(attempt))
-      return wanted === undefined || health.mayBeFitSoon(wanted)
-        ? "Too few voters are fit to elect another leader"
-        : `Node ${wanted} cannot take over: it is ${health.of(wanted)}`;
-    if (running.nowMs - attempt.beganMs <= tuning.changeMs) return undefined;
-    if (cause === "stop") for (const nodeId of membership.voters) this.#failed.add(nodeId);
-    return "The successor did not catch up and prove its disk in time";
+    this.#offer(attempt);
+    return undefined;
   }
 
-  /** Pauses writes for a proven successor. If this disk cannot finish them, the successor stands without the last entries. */
-  #offer(attempt: Attempt): void {
-    const { consensus, diskWatch, health, writes } = this.#replica;
-    const { log, logger, raft, running, tuning } = consensus;
-    const { cause, offer } = attempt;
+  #whilePaused(attempt: Attempt, { to, isAtOnce }: Paused): Outcome | undefined {
+    const { consensus, health } = this.#replica;
+    // A successor that stalls may be saving its vote. If writes resumed, it would depose this node and then lose for its shorter log.
+    const isGone = !health.hears(to) || health.of(to) === "stopping";
+    if (isGone || consensus.raft.transferee === undefined) {
+      consensus.drive({ kind: "abortTransfer" });
+      this.#failed.add(to);
+      return failure(`Node ${to} did not take over in time`);
+    }
+    // The successor waits for entries that will not come any more.
+    if (!isAtOnce && this.#cannotFinishWrites) this.#offer(attempt);
+    return undefined;
+  }
+
+  #whileElecting({ ledMs, wanted }: Attempt): Outcome | undefined {
+    const { raft, running, tuning } = this.#replica.consensus;
+    const { leaderId } = raft;
+    if (leaderId === undefined)
+      return running.nowMs - ledMs > tuning.changeMs
+        ? failure("No leader was elected in time")
+        : undefined;
+    const isWanted = leaderId !== raft.nodeId && leaderId === (wanted ?? leaderId);
+    return isWanted ? succeed(leaderId) : failure(`Node ${leaderId} was elected instead`);
+  }
+
+  /** Whether this node's disk is too stuck or too full for the entries that Raft has accepted. */
+  get #cannotFinishWrites(): boolean {
+    const { consensus, diskWatch } = this.#replica;
+    const { log, raft } = consensus;
     const lacksSegment = log.isIdle && raft.lastIndex > log.placedEnd.index;
-    const isAtOnce =
-      this.#untilStuckMs <= 0 || (log.isFull && (lacksSegment || diskWatch.isStalling));
-    if (offer !== undefined && (offer.isAtOnce || !isAtOnce)) return;
+    return this.#untilStuckMs <= 0 || (log.isFull && (lacksSegment || diskWatch.isStalling));
+  }
+
+  /** Pauses writes for a proven successor, if there is one. */
+  #offer(attempt: Attempt): void {
+    const { consensus, health, writes } = this.#replica;
+    const { logger, raft, running, tuning } = consensus;
+    const { why, isOfDisk, isStalled } = CAUSES[attempt.cause];
+    const isAtOnce = this.#cannotFinishWrites;
     const index = isAtOnce ? raft.commitIndex : attempt.index;
     const to = this.#successor(attempt, (id) => health.isProven(id), index);
-    attempt.provenMs = to === undefined ? undefined : (attempt.provenMs ?? running.nowMs);
-    if (to === undefined) return;
+    if (to === undefined) {
+      attempt.provenMs = undefined;
+      return;
+    }
+    attempt.provenMs ??= running.nowMs;
     // When a stall of all disks ends, some disk is the first. So the others must be better off for a while.
-    const isEarly = running.nowMs - (attempt.provenMs ?? 0) < tuning.yieldMs / 2;
-    if (cause === "stall" && (isEarly || !isAtOnce)) return;
-    const level = cause === "full" || cause === "stall" ? "warn" : "info";
-    logger[level]("leadership_offered", { node: to, why: CAUSES[cause] });
-    attempt.offer = { to, isAtOnce };
+    const isEarly = running.nowMs - attempt.provenMs < tuning.yieldMs / 2;
+    if (isStalled && (isEarly || !isAtOnce)) return;
+    logger[isOfDisk ? "warn" : "info"]("leadership_offered", { node: to, why });
+    attempt.phase = { kind: "paused", to, isAtOnce };
     if (!isAtOnce && writes.batcher.isOpen) writes.batcher.seal();
     consensus.drive({ kind: "transfer", to, isAtOnce });
     consensus.wantTurn();

@@ -21,8 +21,11 @@ interface Sent {
   readonly kept: Uint8Array;
 }
 
-/** A `Gap` is the part that a peer has of the wanted offsets. */
-type Answer = Sent | Gap | "lacks" | "lacks tombstones" | "silent";
+/** What a peer has of the wanted offsets. */
+type Answer =
+  | ({ readonly kind: "records" } & Sent)
+  | { readonly kind: "part"; readonly part: Gap }
+  | { readonly kind: "lacks" | "lacksTombstones" | "silent" };
 
 /** Work that waits: it yields a function that starts a step, and goes on when the step calls back. */
 type Steps<T = void> = Generator<(resume: () => void) => void, T, void>;
@@ -39,7 +42,7 @@ function* resultOf<T>(start: (done: (result: T) => void) => void): Steps<T> {
 
 const WHY = {
   silent: "is silent about a gap, or has a later gap in that compacted partition",
-  "lacks tombstones": "has removed tombstones that may have been in a gap",
+  lacksTombstones: "has removed tombstones that may have been in a gap",
 } as const;
 
 /** The id of the questions in the first part. A repair has the number of its archive, which is never 0. */
@@ -102,7 +105,7 @@ export class GapRepairs {
     const waitMs = answerWaitMs(tuning, this.#silences);
     if (this.#asked !== undefined && nowMs() - this.#asked.atMs >= waitMs) {
       this.#silences += 1;
-      this.#answer("silent");
+      this.#answer({ kind: "silent" });
     }
     if (this.#round !== undefined || this.#gaps.isEmpty || !this.#gaps.isKnown) return;
     if (nowMs() < this.#roundMs || peers().length === 0) return;
@@ -112,7 +115,8 @@ export class GapRepairs {
 
   /** Handles records from a peer. */
   take(from: string, id: number, sent: Sent): void {
-    if (this.#asked?.peer === from && this.#asked.id === id) this.#answer(sent);
+    if (this.#asked?.peer === from && this.#asked.id === id)
+      this.#answer({ kind: "records", floor: sent.floor, kept: sent.kept });
   }
 
   /** Handles a peer's reply that it cannot give the records. */
@@ -122,11 +126,11 @@ export class GapRepairs {
   ): void {
     const asked = this.#asked;
     if (asked?.peer !== from || asked.id !== reply.index) return;
-    if (reply.kind === "lacksTombstones") this.#answer("lacks tombstones");
+    if (reply.kind === "lacksTombstones") this.#answer({ kind: "lacksTombstones" });
     else if (reply.key === asked.key && reply.offset === asked.offset) {
       const { key, hasFrom: offset, hasTo: endOffset } = reply;
       const isPart = asked.offset <= offset && offset < endOffset && endOffset <= asked.endOffset;
-      this.#answer(isPart ? { key, offset, endOffset } : "lacks");
+      this.#answer(isPart ? { kind: "part", part: { key, offset, endOffset } } : { kind: "lacks" });
     }
   }
 
@@ -167,23 +171,20 @@ export class GapRepairs {
         (one, other) => Number(other === last) - Number(one === last),
       )) {
         const answer = yield* this.#ask(peer, SURVEY, gap);
-        if (answer === "lacks") gap.lackedBy.add(peer);
-        if (answer === "lacks") continue;
-        if (answer !== "silent") gap.lackedBy.delete(peer);
-        if (typeof answer === "string") {
-          why.push(`${peer} ${WHY[answer]}`);
-          continue;
+        if (answer.kind === "lacks") gap.lackedBy.add(peer);
+        else if (answer.kind !== "silent") gap.lackedBy.delete(peer);
+        if (answer.kind === "records") {
+          best = [gap, peer];
+          this.#withheldMs.clear();
+          last = peer;
+          break;
         }
-        if ("key" in answer) {
+        if (answer.kind === "part") {
+          const { part } = answer;
           // Only a part at an end of the gap is sure to fit a file.
-          const isAtEnd = answer.offset === gap.offset || answer.endOffset === gap.endOffset;
-          if (best === undefined || isAtEnd) best = [answer, peer];
-          continue;
-        }
-        best = [gap, peer];
-        this.#withheldMs.clear();
-        last = peer;
-        break;
+          const isAtEnd = part.offset === gap.offset || part.endOffset === gap.endOffset;
+          if (best === undefined || isAtEnd) best = [part, peer];
+        } else if (answer.kind !== "lacks") why.push(`${peer} ${WHY[answer.kind]}`);
       }
       if (best !== undefined) holders.set(...best);
       else if (why.length > 0) this.#complain(gap, why.join("; "));
@@ -257,8 +258,7 @@ export class GapRepairs {
     for (let [wanted] = repair.wanted; wanted && !error; [wanted] = repair.wanted) {
       const peer = wanted.gap && holders.get(wanted.gap);
       const answer = yield* peer ? this.#ask(peer, repair.sequence, wanted) : this.#readOwn(wanted);
-      if (typeof answer === "string" || "key" in answer)
-        return `${peer ?? "this node"} has not given the records`;
+      if (answer.kind !== "records") return `${peer ?? "this node"} has not given the records`;
       const outcome = yield* resultOf<FileError | "invalid" | undefined>((done) => {
         if (!repair.add(answer.kept, answer.floor, done)) done("invalid");
       });
@@ -273,7 +273,11 @@ export class GapRepairs {
   #readOwn(range: Gap): Steps<Answer> {
     return resultOf((done) =>
       readForRepair(this.#options, range, (slices) =>
-        done(slices.length === 0 ? "lacks" : { floor: 0, kept: encodeKept(range.key, slices) }),
+        done(
+          slices.length === 0
+            ? { kind: "lacks" }
+            : { kind: "records", floor: 0, kept: encodeKept(range.key, slices) },
+        ),
       ),
     );
   }

@@ -2,8 +2,6 @@
 // one pass, allocates only per field, and stops after `FIELDS_MAX` fields.
 
 import { decodeLatin1 } from "../../../base/lib/codecs/bytes.ts";
-import { COLON, COMMA, QUOTE } from "../../../base/lib/json/json-scanner.ts";
-import { CLOSE_OBJECT, JsonWalker, NONE } from "../../../base/lib/json/json-walker.ts";
 
 /** The most fields that are read of a body. */
 export const FIELDS_MAX = 1000;
@@ -12,8 +10,6 @@ export const FIELDS_MAX = 1000;
 type Field = readonly [name: string, value: Buffer];
 
 const NAME_BYTES_MAX = 64;
-/** A valid member takes four steps of the walker. Each fault takes one more, and a body can consist of faults. */
-const STEPS_MAX = 100 * FIELDS_MAX;
 /** RFC 2046 §5.1.1: a boundary has at most 70 characters. */
 const FIRST_BOUNDARY = /^--[^\r\n]{1,70}(?=\r\n)/;
 const PART_HEAD_BYTES_MAX = 256;
@@ -22,26 +18,27 @@ const PART_NAME = /; ?name="?([^"\r;]*)/;
 const bufferOf = (bytes: Uint8Array): Buffer =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
-/** The members of a JSON object. It does not check the syntax. */
+/** The members of a JSON object. It does not check the syntax: `JsonWalker` does, and takes twice as long for the worst body. */
 export function jsonMembers(bytes: Uint8Array): Field[] {
   const body = bufferOf(bytes);
   const fields: Field[] = [];
-  const walker = new JsonWalker(bytes);
-  let [name, valueStart] = ["", 0];
-  for (let steps = 0; steps < STEPS_MAX && fields.length < FIELDS_MAX; steps++) {
-    const token = walker.next(1);
-    const { start, end, depth } = walker;
-    if (token === NONE) break;
-    if (depth > 1) continue;
-    // A stray closing bracket must not hide the members after it.
-    walker.depth = 1;
-    if (token === QUOTE && valueStart === 0 && !walker.isRest)
-      name = walker.isCut
-        ? ""
-        : body.toString("latin1", start + 1, Math.min(end - 1, start + 1 + NAME_BYTES_MAX));
-    else if (token === COLON) valueStart = end;
-    else if (token === COMMA || (token === CLOSE_OBJECT && depth === 0)) {
-      fields.push([name, body.subarray(valueStart, start)]);
+  let [depth, nameStart, nameEnd, valueStart] = [0, 0, 0, 0];
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i];
+    if (byte === 0x22 /* " */) {
+      const start = i + 1;
+      for (i = start; i < bytes.length && bytes[i] !== 0x22; i++) if (bytes[i] === 0x5c) i++;
+      if (valueStart === 0) {
+        nameStart = start;
+        nameEnd = Math.min(i, start + NAME_BYTES_MAX);
+      }
+    } else if (byte === 0x7b /* { */ || byte === 0x5b /* [ */) depth += 1;
+    else if (depth > 1) {
+      if (byte === 0x7d /* } */ || byte === 0x5d /* ] */) depth -= 1;
+    } else if (byte === 0x3a /* : */) valueStart = i + 1;
+    else if (byte === 0x2c /* , */ || byte === 0x7d) {
+      fields.push([body.toString("latin1", nameStart, nameEnd), body.subarray(valueStart, i)]);
+      if (fields.length === FIELDS_MAX) break;
       valueStart = 0;
     }
   }

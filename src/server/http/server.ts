@@ -72,6 +72,25 @@ function waysToLeader(
   return { forwarder, rerouter };
 }
 
+/** Creates the error replies, which also report failed logins and refused writes. */
+function errorRepliesOf(
+  serving: Serving,
+  addressOf: (request: Request) => string | undefined,
+): ErrorReplies {
+  const { cluster, docsUrl, generatedTokenPath } = serving.config;
+  const errors = new ErrorReplies(
+    docsUrl,
+    cluster?.isForwarding === true ? "never" : cluster?.redirectStatus,
+    (request, why) => serving.audit.loginFailed("http", { address: addressOf(request), why }),
+    generatedTokenPath,
+  );
+  errors.onRefused = (request, refusal) => {
+    for (const writes of refusedWritesOf(serving, request, refusal))
+      serving.refusals.refused(writes);
+  };
+  return errors;
+}
+
 /** Serves the HTTP API of one node. */
 export class HttpServer implements NodeListener {
   readonly #config: Config;
@@ -112,20 +131,10 @@ export class HttpServer implements NodeListener {
     this.#logger = logger;
     this.#every = every;
     this.#findListener = findListener ?? (() => undefined);
-    const errors = new ErrorReplies(
-      config.docsUrl,
-      cluster?.isForwarding === true ? "never" : cluster?.redirectStatus,
-      (request, why) =>
-        serving.audit.loginFailed("http", {
-          address: this.#first?.requestIP(asReceived(request))?.address,
-          why,
-        }),
-      config.generatedTokenPath,
+    const errors = errorRepliesOf(
+      serving,
+      (request) => this.#first?.requestIP(asReceived(request))?.address,
     );
-    errors.onRefused = (request, refusal) => {
-      for (const writes of refusedWritesOf(serving, request, refusal))
-        serving.refusals.refused(writes);
-    };
     const sendContinue = (request: Request): void => {
       const client =
         config.tls === undefined ? this.#first?.requestIP(asReceived(request)) : undefined;

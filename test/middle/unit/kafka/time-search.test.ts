@@ -43,7 +43,7 @@ async function search(node: SimNode, timeMs: number, readsMax = Infinity) {
   broker.records.readSet = (requests, limits) => {
     asked += requests[0]!.maxRecords;
     if (++reads >= readsMax) client.abort();
-    return read.call(broker, requests, limits);
+    return read.call(broker.records, requests, limits);
   };
   const call = { serving: http.serving, broker, grant: ADMIN_GRANT, signal: client.signal };
   const request = { topics: [{ name: "t", partitions: [{ index: 0, timeMs, leaderEpoch: -1 }] }] };

@@ -57,8 +57,8 @@ test("without a majority, all other writes than produce return a timeout with an
   server.disk.isStalled = true;
   // A single node would complete these admin requests immediately, so make them hang.
   const never = () => new Promise<never>(() => undefined);
-  const others = { promoteNode: never, removeNode: never };
-  Object.assign(server.broker, { ...others, collect: never });
+  Object.assign(server.broker.members, { promote: never, remove: never });
+  server.broker.deletions.collect = never;
   const node = { node_id: "node2" };
 
   for (const [method, path, body] of [

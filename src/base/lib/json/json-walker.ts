@@ -58,6 +58,9 @@ export function pieceOf(text: string): Uint8Array {
   return bytes;
 }
 
+/** Whether the word in a range of some bytes is a value. */
+type WordCheck = (bytes: Uint8Array, start: number, end: number) => boolean;
+
 /** A cursor over the tokens of one text. */
 export class JsonWalker {
   /** The range of the last token, or of its part, in the current piece. */
@@ -65,6 +68,8 @@ export class JsonWalker {
   end = 0;
   /** The number of opening brackets so far, less that of closing ones. */
   depth = 0;
+  /** The same for braces alone. */
+  objects = 0;
   /** Whether the last range continues a token. */
   isRest = false;
   /** The expected bits that the last token has. */
@@ -77,8 +82,11 @@ export class JsonWalker {
   #bytes: Uint8Array;
   #view: DataView;
   #limit: number;
+  readonly #isValue: WordCheck | undefined;
 
-  constructor(piece: Uint8Array = new Uint8Array()) {
+  /** @param isValue Judges the words outside all objects, in a text of one piece. A word that it refuses is out of order. */
+  constructor(piece: Uint8Array = new Uint8Array(), isValue?: WordCheck) {
+    this.#isValue = isValue;
     this.#bytes = piece;
     this.#view = viewOf(piece);
     this.#limit = piece.length;
@@ -112,6 +120,7 @@ export class JsonWalker {
     this.#limit = limit;
     this.end = at;
     this.depth = 0;
+    this.objects = 0;
     this.#expected = VALUE;
     this.#cutToken = NONE;
     this.#isEscaped = false;
@@ -139,7 +148,11 @@ export class JsonWalker {
         met = expected & (VALUE | NAME);
         expected = expected & NAME ? AFTER_NAME : AFTER_VALUE;
         at = plainEnd(this.#view, at, limit);
-        at = at < limit && bytes[at] === QUOTE ? at + 1 : this.#passString(at);
+        if (at < limit && bytes[at] === QUOTE) at += 1;
+        else {
+          at = this.#passString(at);
+          if (this.isCut) break;
+        }
       } else if (token === COLON) {
         met = expected & AFTER_NAME;
         expected = VALUE;
@@ -149,18 +162,25 @@ export class JsonWalker {
       } else if (token === WORD) {
         met = expected & VALUE;
         expected = AFTER_VALUE;
-        at = this.#passWord(at);
+        at = wordEnd(bytes, at, limit);
+        if (this.objects === 0 && this.#isValue?.(bytes, start, at) === false) met = 0;
+        if (at === limit) {
+          this.#cutToken = WORD;
+          break;
+        }
       } else if (token === OPEN_OBJECT || token === OPEN_LIST) {
         met = this.#open(token, ++depth) ? expected & VALUE : 0;
         expected = FIRST | (token === OPEN_OBJECT ? NAME : VALUE);
+        if (token === OPEN_OBJECT) this.objects += 1;
       } else if (token === NONE) {
         break;
       } else {
         met = expected & (FIRST | AFTER_VALUE);
         if (token !== this.#bracketAt(depth--) + TO_CLOSE && met !== 0) met = MISMATCH;
         expected = AFTER_VALUE;
+        if (token === CLOSE_OBJECT) this.objects -= 1;
       }
-    } while (met > 0 && depth > depthMax && !this.isCut);
+    } while (met > 0 && depth > depthMax);
     this.start = start;
     this.end = at;
     this.depth = depth;
@@ -196,16 +216,12 @@ export class JsonWalker {
     const token = this.#cutToken;
     this.start = this.end;
     if (this.start === this.#limit) return NONE;
-    this.end = token === QUOTE ? this.#passString(this.start) : this.#passWord(this.start);
+    if (token === QUOTE) this.end = this.#passString(this.start);
+    else {
+      this.end = wordEnd(this.#bytes, this.start, this.#limit);
+      if (this.end < this.#limit) this.#cutToken = NONE;
+    }
     return token;
-  }
-
-  #passWord(from: number): number {
-    const bytes = this.#bytes;
-    let at = from;
-    while (at < this.#limit && TOKENS[bytes[at] as number] === WORD) at += 1;
-    this.#cutToken = at < this.#limit ? NONE : WORD;
-    return at;
   }
 
   /** Returns the position after the closing quote, after a line feed, or at the end of the piece. */
@@ -229,6 +245,12 @@ export class JsonWalker {
     this.#isEscaped = isEscaped;
     return at;
   }
+}
+
+function wordEnd(bytes: Uint8Array, start: number, end: number): number {
+  let at = start;
+  while (at < end && TOKENS[bytes[at] as number] === WORD) at += 1;
+  return at;
 }
 
 /** The position of the next quote, backslash or line feed. It tests four bytes at once: `(x - 1) & ~x` sets the top bit of a zero byte. */

@@ -3,8 +3,8 @@
 // event must not keep a batch from being split.
 
 import { sameBytes } from "../../../base/lib/codecs/bytes.ts";
-import { COLON, isDigit, OPEN_OBJECT, QUOTE } from "../../../base/lib/json/json-scanner.ts";
-import { isSpace, JsonWalker, NONE, WORD } from "../../../base/lib/json/json-walker.ts";
+import { COLON, isDigit, QUOTE } from "../../../base/lib/json/json-scanner.ts";
+import { isSpace, JsonWalker, NONE } from "../../../base/lib/json/json-walker.ts";
 
 const [PLUS, MINUS, POINT, ZERO, LETTER_E] = [43, 45, 46, 48, 101];
 const WORDS = ["true", "false", "null"].map((word) => Buffer.from(word));
@@ -21,7 +21,7 @@ export class JsonExtent {
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
-    this.#walker = new JsonWalker(bytes);
+    this.#walker = new JsonWalker(bytes, isScalar);
   }
 
   /** The position of the first byte from `from` on that is no white space. */
@@ -39,26 +39,18 @@ export class JsonExtent {
   endOf(start: number, limit: number, isInObject = false): number {
     const walker = this.#walker;
     walker.restart(start, limit);
-    let isValid = this.#passPart(isInObject);
-    while (isValid && walker.depth > 0) isValid = this.#passPart(isInObject);
+    walker.objects = Number(isInObject);
+    const last = walker.next(0);
+    const isWhole = last !== NONE && walker.depth === 0 && !(last === QUOTE && walker.isCut);
+    const isValid = isWhole && walker.isInOrder;
     scanned.bytes += walker.end - start;
     this.brokenAt = isValid ? start : walker.end - 1;
     return isValid ? walker.end : -1;
   }
-
-  /** Passes one token, or all tokens whose words need no check. Returns whether they can be JSON. */
-  #passPart(isInObject: boolean): boolean {
-    const walker = this.#walker;
-    let token = isInObject ? walker.next(0) : walker.next();
-    if (token === WORD && !isInObject && !isScalar(this.#bytes, walker.start, walker.end))
-      return false;
-    if (token === OPEN_OBJECT && walker.isInOrder) token = walker.next(walker.depth - 1);
-    return token !== NONE && walker.isInOrder && !(token === QUOTE && walker.isCut);
-  }
 }
 
 /** Whether a word is a number, `true`, `false` or `null`. A regular expression would take a second for a body of digits. */
-function isScalar(bytes: Buffer, start: number, end: number): boolean {
+function isScalar(bytes: Uint8Array, start: number, end: number): boolean {
   const first = bytes[start] as number;
   if (first > COLON) return WORDS.some((word) => sameBytes(bytes, start, end, word));
   const whole = start + Number(first === MINUS);
@@ -70,7 +62,7 @@ function isScalar(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /** -1 if there is no digit. */
-function afterDigits(bytes: Buffer, start: number): number {
+function afterDigits(bytes: Uint8Array, start: number): number {
   let at = start;
   while (isDigit(bytes[at] ?? 0)) at += 1;
   return at > start ? at : -1;

@@ -92,6 +92,12 @@ test("a restart forgets a cut string, and reads nothing beyond its limit", () =>
   expect([walker.end, walker.depth, walker.isCut]).toEqual([7, 0, false]);
 });
 
+test("only the words outside all objects are judged", () => {
+  const walker = new JsonWalker(pieceOf('[{"a":[x]},y]'), () => false);
+  walker.next(0);
+  expect([walker.start, walker.isInOrder]).toEqual([11, false]);
+});
+
 test("a bracket beyond a million levels is out of order", () => {
   const walker = new JsonWalker(Buffer.alloc(2 ** 21, "["));
   walker.next(0);

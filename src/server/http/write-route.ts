@@ -99,7 +99,6 @@ class Writes {
   serve(request: Request, params: Params, heldSinceNs?: number): Response | Promise<Response> {
     const { admission, authority, waiters, writeGate } = this.#services;
     const { bodyName } = this.#handler;
-    const bodyBytesMax = this.#bodyBytesMax(params);
     const startedNs = heldSinceNs ?? this.#stats.begin();
     const headers = request.headers;
     const grant = authority.grant(headers.get("authorization"));
@@ -113,6 +112,7 @@ class Writes {
       );
 
     const length = declaredLength(headers.get("content-length"));
+    const bodyBytesMax = this.#bodyBytesMax(params);
     if (length > bodyBytesMax)
       return this.#refuse(tooLarge(bodyName, length, bodyBytesMax), request, startedNs);
     const encoding = headers.get("content-encoding");

@@ -10,7 +10,6 @@ export type { Pending } from "./entries/pending.ts";
 export { namespaceWaitKey, topicRecordsKey } from "./entries/waiters.ts";
 export { Deposed, type Term } from "./leader/leadership.ts";
 export { Forming, type ListedNode } from "./membership/forming.ts";
-export type { Members } from "./membership/members.ts";
 export type { ClusterOptions, Joining, ReplicaOptions } from "./options.ts";
 export { ALONE, noPeers } from "./peers/no-peers.ts";
 export type { Clock, Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";

@@ -2,13 +2,13 @@
 
 import type { VNode } from "preact";
 import type { Call } from "../../../../../client/mod.ts";
+import type { QueueInfo } from "../../../../http/schemas/reply-types.ts";
 import { counted, inWords, recordsIn, size } from "../../format.ts";
 import { named } from "../../names.ts";
 import { ask, askAll, type Fields, path, withJson } from "../../node.ts";
 import { Form, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
-import type { QueueInfo } from "../../replies.ts";
 import { Deletion } from "./deletion.tsx";
 import { unreadableIn } from "./partitions.tsx";
 import {

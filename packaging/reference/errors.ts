@@ -32,7 +32,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
     "It lacks a [right](../operating/security.md#permissions) for the request, its topic or its group. For a user, `right` names it.",
   not_found: '`"expired":true` means that a key existed and has recently expired.',
   topic_not_found:
-    "Reads of records treat a missing topic as empty. A produce creates it, except with `RF_AUTO_CREATE_TOPICS=0` or an `expected_offset` above 0.",
+    "A consume treats a missing topic as empty, and a tail without `until=end` waits for it. A produce creates it, except with `RF_AUTO_CREATE_TOPICS=0` or an `expected_offset` above 0.",
   partition_not_found: "The topic has only `partitions` partitions.",
   schedule_not_found:
     "For a run or a pause, a timer that has fired and a schedule that has ended count as missing.",
@@ -72,7 +72,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
   idempotency_key_reused:
     'This one is not stored. Only with `idempotency_key` in the URL of a produce, or in a single record of a batch, a reused key gives `"duplicate":true` and `"differs":true` instead.',
   limit_exceeded:
-    "`limit` names it, and `max` is its value. In a [query](limits.md#queries-and-joins), a join or SQL, read fewer records, or use fewer groups or a smaller window. If the node cannot create another topic, namespace, group or queue, delete unused ones.",
+    "`limit` names it, and `max` is its value. In a [query](limits.md#queries-and-joins), a join or SQL, that is `groups`, `state_bytes`, `pairs`, `items`, `records`, `reply_bytes`, `cursor_bytes`, `time_ms`, `memory_bytes` or `spill_bytes`: read fewer records, or use fewer groups or a smaller window. If the node cannot create another topic, namespace, group or queue, delete unused ones.",
   event_time_ahead:
     "The topic's `message.timestamp.after.max.ms` is an hour by default. Check the clock of the client, and that the time is in milliseconds. Kafka's clients get `INVALID_TIMESTAMP`.",
   event_time_behind:
@@ -92,7 +92,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
   timeout:
     'With `"outcome":"unknown"` it may still be stored. Repeat it with the same `idempotency_key`; commits, topic creations, retention rules and `delete-before` need none. With `"outcome":"not_written"`, nothing was stored.',
   disk_full:
-    "Writes resume once you [free space](../operating/sizing.md#disk-full). A retry with an idempotency key still gets its original answer, unless its batch has a new record.",
+    "Reads and deletions still work. Writes resume once you [free space](../operating/sizing.md#disk-full). A retry with an idempotency key still gets its original answer, unless its batch has a new record.",
   records_damaged:
     "No peer has a copy of them, or they are [missing from the log](../operating/recovery.md#records-are-missing-from-the-log): see [recovery](../operating/recovery.md#corruption-on-a-single-node), or continue from `next_offset`. With a `key`, that object in the bucket is damaged: put back an earlier version.",
   records_missing:

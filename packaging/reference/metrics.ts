@@ -18,6 +18,27 @@ const SECTIONS: readonly (readonly [heading: string, names: RegExp])[] = [
 /** A help text has no markup, so the names in it get that of code here. */
 const withCode = (help: string): string => help.replace(/\b[A-Za-z]+(?:_[A-Za-z]+)+\b/g, "`$&`");
 
+/** The labels that the page's introduction names, and that of histograms. */
+const USUAL_LABELS = ["topic", "group", "hook", "peer", "le"];
+/** These have a fixed set of values. */
+const LISTED_LABELS = ["reason", "outcome", "stat"];
+
+/** A sentence on the other labels that a scrape shows for a metric, after a space; empty if there is none. */
+function labelsOf(scrape: string, name: string): string {
+  const series = scrape.match(new RegExp(`(?<=^${name}\\{).*`, "gm"))?.join() ?? "";
+  const pairs = Array.from(series.matchAll(/(\w+)="([^"]*)"/g), ([, label = "", value]) => ({
+    label,
+    value,
+  }));
+  const labels = [...Map.groupBy(pairs, ({ label }) => label)]
+    .filter(([label]) => !USUAL_LABELS.includes(label))
+    .map(([label, found]) => {
+      const values = new Set(found.map(({ value }) => `\`${value}\``));
+      return `\`${label}\`${LISTED_LABELS.includes(label) ? ` (${[...values].join(", ")})` : ""}`;
+    });
+  return labels.length === 0 ? "" : ` Labels: ${labels.join(", ")}.`;
+}
+
 /** Throws for a metric that fits no section. */
 export function metrics(scrape: string): string {
   const lines = new Map(SECTIONS.map(([heading]): [string, string[]] => [heading, []]));
@@ -29,7 +50,9 @@ export function metrics(scrape: string): string {
     const section = lines.get(heading);
     if (section === undefined) throw new Error(`No section of the reference takes ${name}`);
     const usual = name.endsWith("_total") ? "counter" : "gauge";
-    section.push(`- \`${name}\`${type === usual ? "" : ` (${type})`}: ${withCode(help)}`);
+    section.push(
+      `- \`${name}\`${type === usual ? "" : ` (${type})`}: ${withCode(help)}${labelsOf(scrape, name)}`,
+    );
   }
   return paragraphs([...lines].flatMap(([heading, list]) => [`## ${heading}`, list.join("\n")]));
 }

@@ -74,7 +74,7 @@ const TABLE: Readonly<
   overloaded: spec(503, "Node has too much work in flight"),
   bucket_unavailable: spec(503, "Bucket with the records cannot be read"),
   timeout: spec(504, "Write was not committed in time"),
-  disk_full: spec(507, "Disk is full: the node serves reads only"),
+  disk_full: spec(507, "Disk is full: the node takes no new records"),
   records_damaged: spec(500, "Records are damaged on the disk"),
   records_missing: spec(500, "Records are missing from the bucket"),
   sql_unavailable: spec(501, "Node cannot run SQL"),

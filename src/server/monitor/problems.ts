@@ -37,7 +37,7 @@ export const KINDS = {
   idle_groups: ["warning", "guides/topics#idle-groups"],
   queue_stuck: ["warning", "operating/monitoring#stuck-jobs"],
   transaction_open: ["warning", "operating/monitoring#consumers-get-no-messages-open-transactions"],
-  duplicates_differ: ["warning", "operating/monitoring#problems"],
+  duplicates_differ: ["warning", "guides/durability#idempotency-retry-without-duplicates"],
   dead_letters: ["warning", "guides/queues#dead-jobs-and-the-dead-letter-queue-dlq"],
   queue_blocked: ["critical", "guides/queues#retries-and-backoff-when-a-job-or-worker-fails"],
   dead_jobs_near_limit: ["warning", "guides/queues#queues-that-can-lose-jobs"],

@@ -291,10 +291,18 @@ export const GroupListQuery = v.object({
 
 const RetentionRules = v.object({
   ttl_ms: v.optional(
-    integerInBody(0, SAFE_MAX, "Milliseconds for which a record is kept; 0: no time limit."),
+    integerInBody(
+      0,
+      SAFE_MAX,
+      "Milliseconds for which a record is kept; 0 removes this limit, and a topic then follows the rule for all topics.",
+    ),
   ),
   max_bytes: v.optional(
-    integerInBody(0, SAFE_MAX, "Bytes that are kept per partition; 0: no size limit."),
+    integerInBody(
+      0,
+      SAFE_MAX,
+      "Bytes that are kept per partition; 0 removes this limit, and a topic then follows the rule for all topics.",
+    ),
   ),
 });
 

@@ -83,6 +83,7 @@ test("the command line limits and pauses a queue, and discards its jobs", async 
   await run("create", "--rate", "none");
   expect(await queue.status()).toMatchObject({ timeout_ms: 120_000, rate: null });
   expect(await run("create", "--rate", "20")).toContain("--rate 20: must be a rate like 20/1s");
+  expect(await run("create", "--rate", "20/.5s")).toContain("must be a rate like 20/1s");
   expect(await run("discard")).toContain("--key or --job is missing");
   const reply = async (...words: Parameters<typeof run>) => JSON.parse(await run(...words));
   await run("pause", "--key", "b");

@@ -55,8 +55,9 @@ export function timeOf(flag: string, text: string): number {
 }
 
 function rateOf(text: string): { max: number; per_ms: number } {
-  const [, max, count, unit] = /^(\d+)\/(\d*)(.+)$/.exec(text) ?? [];
-  const perMs = durationMs(`${count || 1}${unit}`);
+  const [, max, period = ""] = /^(\d+)\/(.+)$/.exec(text) ?? [];
+  // `20/s` stands for `20/1s`.
+  const perMs = durationMs(/^ ?[a-z]/i.test(period) ? `1${period}` : period);
   if (max !== undefined && perMs !== undefined) return { max: Number(max), per_ms: perMs };
   throw new FatalError("invalid_arguments", `--rate ${text}: must be a rate like 20/1s, or none`);
 }

@@ -126,7 +126,11 @@ function create(topic: string, values: Values): Plan {
     run: async (session) => {
       const reply = await sendForJson<Wire.TopicCreated>(session, request);
       const { partitions } = reply;
-      printOutcome(session, reply, `The topic ${topic} has ${partitions} partitions`);
+      printOutcome(
+        session,
+        reply,
+        `The topic ${topic} has ${partitions} partition${partitions === 1 ? "" : "s"}`,
+      );
       for (const setting of reply.differs ?? [])
         session.output.complain(
           `The topic ${topic} exists, so ${KEPT[setting] ?? `its ${setting} stays: use ayder topics set`}`,

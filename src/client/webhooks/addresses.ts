@@ -60,8 +60,8 @@ function isPublic(address: string): boolean {
 const has = (list: BlockList, address: string): boolean =>
   list.check(address.includes(":") ? address : MAPPED + address, "ipv6");
 
-/** @param lead Makes an IPv6 range of an IPv4 range. */
-function listOf(ranges: readonly string[], lead: string): BlockList {
+/** @param ipv4Prefix Makes an IPv6 range of an IPv4 range. */
+function listOf(ranges: readonly string[], ipv4Prefix: string): BlockList {
   const list = new (builtin("net").BlockList)();
   for (const range of ranges) {
     const [, address = "", length] = /^([^/]+)(?:\/(\d+))?$/.exec(range) ?? [];
@@ -69,7 +69,7 @@ function listOf(ranges: readonly string[], lead: string): BlockList {
     const bits = length === undefined ? 128 : Number(length) + (isIpv6 ? 0 : 96);
     if (!isAddress(address) || bits > 128)
       throw new TypeError(`${range} is no address, and no range like 10.0.0.0/8`);
-    list.addSubnet(isIpv6 ? address : lead + address, bits, "ipv6");
+    list.addSubnet(isIpv6 ? address : ipv4Prefix + address, bits, "ipv6");
   }
   return list;
 }

@@ -1,7 +1,7 @@
 // The broker as the listeners see it: the services that decide writes, and reads of committed and
 // applied state. A promise never rejects for a reason that a client can cause.
 //
-// This file decides nothing. The constructor creates the services, and `#events` passes the
+// The constructor creates the services, and `#events` passes the
 // replica's turns and ticks on to them. Their operations have three forms:
 //
 // - Frequent writes (of records, keys and transactions) return a refusal or undefined at once.
@@ -161,7 +161,12 @@ export class Broker {
     this.firings = new Firings(replica, schedules, rules, queues.firingRetries, tuning);
     this.transactions = new Transactions({ ...common, keyValues, queues, schedules, keyShares });
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues, records }, tuning);
-    this.deletions = new Deletions(this);
+    this.deletions = new Deletions({
+      replica,
+      controls,
+      rocket,
+      retentionPass: this.retentionPass,
+    });
     const [producer, sequences] = [this.producer, this.sequences];
     const deps = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
     this.kafkaTransactions = new KafkaTransactions({ ...deps, shares }, tuning);

@@ -67,13 +67,13 @@ export class Deletions {
     const { replica, retentionPass } = this.#deps;
     const gate = replica.gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
-    const letters = new Set(
+    const deadLetterTopics = new Set(
       Array.from(replica.state.queues.all(), (one) => one.settings.deadLetter),
     );
     const limitsOf = ({ name, rule, settings }: Topic): RetentionRule => {
       if (settings.isKept) return NO_RULE;
       const unlessSpared = (own: number, limit: number): number =>
-        own === UNLIMITED && letters.has(name) ? 0 : limit;
+        own === UNLIMITED && deadLetterTopics.has(name) ? 0 : limit;
       return {
         ttlMs: unlessSpared(rule.ttlMs, ttlMs),
         maxBytes: unlessSpared(rule.maxBytes, maxBytes),

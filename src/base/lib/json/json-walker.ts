@@ -72,7 +72,7 @@ export class JsonWalker {
   objects = 0;
   /** Whether the last range continues a token. */
   isRest = false;
-  /** The expected bits that the last token has. */
+  /** The expected bits that the last token has met. 0: it is out of order. `MISMATCH`: it closes the wrong bracket. */
   #met = 0;
   #expected = VALUE;
   /** The opening bracket of each level. */

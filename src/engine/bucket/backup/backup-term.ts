@@ -25,7 +25,10 @@ const EVENTS = {
 export class NotNow extends Error {}
 
 /** How often the backup does each kind of work. A short window shortens all of them. */
-export const intervalsOf = ({ settings, tuning }: BucketDependencies, keepMs = settings.keepMs) => ({
+export const intervalsOf = (
+  { settings, tuning }: BucketDependencies,
+  keepMs = settings.keepMs,
+) => ({
   checkIntervalMs: Math.min(tuning.checkIntervalMs, keepMs / 3),
   sweepMs: Math.min(tuning.sweepMs, keepMs / 6),
   checkpointMs: Math.min(tuning.checkpointMs, keepMs / 3),
@@ -96,6 +99,10 @@ export class BackupTerm {
   /** Waits for the next tick at which a condition holds. */
   until(isDue: () => boolean): Promise<void> {
     return this.during(() => new Promise((wake) => this.#waiting.set(wake, isDue)));
+  }
+
+  nextTick(): Promise<void> {
+    return this.until(() => true);
   }
 
   /** Waits for a time. */

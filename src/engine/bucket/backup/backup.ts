@@ -121,7 +121,7 @@ export class Backup {
     const checkpoints = new Checkpoints(term, guard, shipper);
     this.#leading = { term, shipper, checkpoints };
     term.run(async () => {
-      const found = await term.persist("upload", () => guard.first());
+      const found = await term.persist("upload", () => guard.checkAtStart());
       term.check();
       shipper.start(found);
       const isLost = (found.done?.applied.index ?? 0) < this.#checkpointIndex;

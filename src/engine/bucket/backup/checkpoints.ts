@@ -1,8 +1,10 @@
 // Uploads checkpoints: the stream of an ordinary backup in parts, then its description.
 //
-// A checkpoint is due if the bucket has none, or the uploaded log has a gap. It is also due when
-// the format has risen, when a restore would have to replay or store too much (`#isDue`), and when
-// an erasure needs one (`erasure.ts`). `#take` then takes these steps:
+// A checkpoint has two purposes. Restores need one at once if the bucket has none, or the uploaded log
+// has a gap, and also when the format has risen, or they would have to replay or store too much. And the
+// periodic erasure (`erasure.ts`) needs one to replace those that have deleted data.
+//
+// `#take` takes these steps:
 //
 // 1. It opens a backup of the applied state, and notes the packs that this state names.
 // 2. It uploads the parts at a limited rate, under a name that no other attempt has.
@@ -22,6 +24,10 @@ import { claimsOf } from "./claims.ts";
 import { Erasure } from "./erasure.ts";
 import type { Guard } from "./guard.ts";
 import type { Shipper } from "./shipper.ts";
+
+/** Reclaimed bytes make a checkpoint due beyond both of these shares: of the free space, and of the log's files. */
+const FREE_SHARE = 0.5;
+const STORED_SHARE = 0.25;
 
 /** The checkpoints of one term. */
 export class Checkpoints {
@@ -65,21 +71,23 @@ export class Checkpoints {
     const erasure = new Erasure(term, this.#shipper, done);
     term.run(async () => {
       for (;;) {
-        await term.until(() => this.#isDue() || erasure.isDue);
+        await term.until(() => this.#isDueForRestores() || erasure.isDue);
         this.#dueMs = Math.min(this.#dueMs, term.deps.replica.time.now());
         await erasure.prepare(() => this.#isUrgent());
-        if (this.#isDue() || erasure.isAhead)
+        // An erasure that has changed nothing needs no checkpoint.
+        if (this.#isDueForRestores() || erasure.hasUnstoredChanges)
           await term.persist("checkpoint", () => this.#take(erasure));
         this.#dueMs = Infinity;
       }
     });
   }
 
+  /** Whether no restore can reach the newest writes until a checkpoint is stored. */
   #isUrgent(): boolean {
     return this.#newest === undefined || this.#shipper.flaw !== undefined;
   }
 
-  #isDue(): boolean {
+  #isDueForRestores(): boolean {
     const { deps } = this.#term;
     const { replica, tuning } = deps;
     const newest = this.#newest;
@@ -88,16 +96,23 @@ export class Checkpoints {
     // Log objects have no format number, so a checkpoint must tell older programs that they cannot read them.
     if ((newest.format ?? 0) < (formatOf(replica.state).format ?? 0)) return true;
     const logBytes = this.#shipper.bytes;
-    if (logBytes > Math.max(newest.bytes, tuning.checkpointLogBytes)) return true;
-    // A restore writes the checkpoint and the log after it, also the records that the node has packed or reclaimed since.
-    // Those must fit into the free part of an equal disk. A disk with little of that would take one checkpoint after the other.
-    const { segments, space } = replica.log;
+    const isReplayLong = logBytes > Math.max(newest.bytes, tuning.checkpointLogBytes);
+    const isMostlyDeleted =
+      logBytes > tuning.logObjectBytes && newest.bytes + logBytes > 2 * replica.log.storedBytes;
+    return isReplayLong || this.#mayRestoreOverflow() || isMostlyDeleted;
+  }
+
+  /**
+   * A restore writes the checkpoint and the log after it, also the records that the node has packed or reclaimed since. Those must
+   * fit into the free part of an equal disk. A disk with little of that would take one checkpoint after the other, so it takes none.
+   */
+  #mayRestoreOverflow(): boolean {
+    const { segments, space } = this.#term.deps.replica.log;
     const extra = this.#reclaimedNow.minus(this.#reclaimed);
-    const isOutgrown =
-      space.usable.times(0.5).isBelow(extra) && segments.sums.disk.times(0.25).isBelow(extra);
-    if (isOutgrown && !space.isShort) return true;
     return (
-      logBytes > tuning.logObjectBytes && newest.bytes + logBytes > 2 * replica.log.storedBytes
+      space.usable.times(FREE_SHARE).isBelow(extra) &&
+      segments.sums.disk.times(STORED_SHARE).isBelow(extra) &&
+      !space.isShort
     );
   }
 
@@ -105,8 +120,9 @@ export class Checkpoints {
     const term = this.#term;
     const { broker, logger, replica, status, writer } = term.deps;
     await this.#guard.permit();
+    // A checkpoint replaces only those with a lower index.
     if (!this.#isUrgent() && replica.appliedIndex === this.#newest?.applied.index)
-      await erasure.passIndex();
+      await erasure.advanceIndex();
     term.check();
     const opened = broker.backups.open();
     if (!opened.ok) throw new NotNow(opened.error.message);
@@ -137,9 +153,7 @@ export class Checkpoints {
       this.#newest = done;
       this.#reclaimed = reclaimed;
       onStored();
-      this.#shipper.bytes -= logBytes;
-      if (this.#shipper.flaw === flaw) this.#shipper.flaw = undefined;
-      else if (this.#shipper.flaw) this.#shipper.flaw.sinceMs = done.takenMs;
+      this.#shipper.checkpointStored({ flaw, logBytes, takenMs: done.takenMs });
       status.restorableFromMs ||= applied.timestampMs;
       logger.info("checkpoint_stored", { index: applied.index, bytes: done.bytes });
     } finally {
@@ -197,7 +211,7 @@ export class Checkpoints {
       }
       if (piece === undefined) break;
       // The state is hashed in steps, between which requests must be served.
-      if (piece.length === 0) await term.until(() => true);
+      if (piece.length === 0) await term.nextTick();
       while (piece.length > 0) {
         const count = Math.min(piece.length, part.length - length);
         part.set(piece.subarray(0, count), length);

@@ -40,11 +40,11 @@ export class Erasure {
     const { deps } = this.#term;
     const { replica } = deps;
     if (replica.time.now() - this.#erased.atMs < intervalsOf(deps).checkpointMs) return false;
-    return replica.appliedIndex > this.#purgedIndex || this.isAhead;
+    return replica.appliedIndex > this.#purgedIndex || this.hasUnstoredChanges;
   }
 
   /** Whether the node has other entries, files or start offsets than the newest checkpoint. */
-  get isAhead(): boolean {
+  get hasUnstoredChanges(): boolean {
     return this.#contents() !== this.#stored;
   }
 
@@ -82,8 +82,8 @@ export class Erasure {
     this.#erased = erased;
   }
 
-  /** Writes an entry that changes nothing. A checkpoint replaces only those with a lower index. */
-  async passIndex(): Promise<void> {
+  /** Writes an entry that changes nothing. */
+  async advanceIndex(): Promise<void> {
     const { replica } = this.#term.deps;
     await changeClaims(this.#term, () => ({}));
     // That entry alone needs no purge, or an idle cluster would never come to rest.

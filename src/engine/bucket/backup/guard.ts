@@ -8,26 +8,29 @@
 //
 // A check of the folder lists its marker objects and its newest log objects.
 //
-// - `first` begins a term. It commits a claim, compares the end of the backup with the log, uploads
-//   the claim, and lists the claims again. Of two copies that do so at once, one sees the other.
+// - `checkAtStart` begins a term. It commits a claim, compares the end of the backup with the log,
+//   uploads the claim, and lists the claims again. Of two copies that do so at once, one sees the other.
 // - `permit` precedes each upload, and repeats the check if the last one is too old.
 // - `delete` lists the markers again before each group of deletions.
 //
 // A fenced leader neither uploads nor deletes. It is fenced if a restored cluster has taken the
 // folder over (`inherited`), if a copy writes there (`diverged`), or if the state names packs and
 // the folder is empty (`foreign`). Unknown claims or entries can also come from a newer leader of
-// the same cluster, so a quorum must confirm this leader before they count as signs of a copy.
+// the same cluster, so a quorum must confirm this leader before they count as signs of a copy. The
+// fence `unchecked` holds all work back until a check has given its verdict.
 //
 // The markers (`markers.ts`) are what one listing of the folder shows: the cluster's marker, claims,
 // windows, an heir or a contest. A window is the time for which a leader keeps backups (`keepMs`);
-// `first` records this leader's. A pack is an object with tiered records.
+// `checkAtStart` records this leader's. A pack is an object with tiered records.
 //
 // `uploadBound` is the last entry that this copy can have uploaded, judged by the newest of its own
-// claims in the folder. A backup that ends beyond it, or whose last checksum differs from the log's,
-// was written by another copy. If the folder then has none of this copy's claims, either copy may be
-// the original, so `#diverge` also contests the folder.
+// claims in the folder. It is `Infinity` if that is this leader's claim, and undefined if the folder has
+// none of them. A backup that ends beyond the bound, or whose last checksum differs from the log's, was
+// written by another copy. Without a bound, either copy may be the original, so `#diverge` also
+// contests the folder.
 
 import { encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { Deposed } from "../../replica/mod.ts";
 import type { Fence } from "../dependencies.ts";
 import {
   claimKey,
@@ -87,7 +90,7 @@ export class Guard {
   }
 
   /** The first check of a term. Rejects if the leader is fenced. */
-  async first(): Promise<Found> {
+  async checkAtStart(): Promise<Found> {
     const term = this.#term;
     const { nowMs, deps } = term;
     this.#refuseIfDiverged();
@@ -101,19 +104,25 @@ export class Guard {
     let differs = false;
     for (const { index, checksum } of ends) differs ||= await this.#differs(index, checksum);
     const bound = uploadBound(markers.claims, claimsOf(deps.replica));
-    if (differs || (ends.at(-1)?.index ?? 0) > (bound ?? Infinity))
-      await this.#diverge(bound === undefined);
-    const isUsed = markers.hasMarker || markers.hasPacks || ends.length > 0;
-    this.windows = isUsed && markers.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : markers.windows;
-    for (const keepMs of [...this.windows, deps.settings.keepMs])
-      if (!markers.windows.includes(keepMs))
-        await term.bucket.put(windowKey(term.clusterId, keepMs), encodeText(term.clusterId));
-    if (!markers.hasMarker)
-      await term.bucket.put(markerKey(term.clusterId), encodeText(term.clusterId));
+    const hasOwnClaim = bound !== undefined;
+    const isBeyondBound = hasOwnClaim && (ends.at(-1)?.index ?? 0) > bound;
+    if (differs || isBeyondBound) await this.#diverge({ mayBeOriginal: !hasOwnClaim });
+    await this.#mark(markers, ends.length > 0);
     await this.#showClaim();
     this.#after = found.lastKey;
     this.#passed(nowMs);
     return found;
+  }
+
+  /** Uploads the windows and the cluster's marker, where the folder lacks them. */
+  async #mark(markers: Markers, hasBackup: boolean): Promise<void> {
+    const { bucket, clusterId, deps } = this.#term;
+    const isUsed = markers.hasMarker || markers.hasPacks || hasBackup;
+    this.windows = isUsed && markers.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : markers.windows;
+    for (const keepMs of [...this.windows, deps.settings.keepMs])
+      if (!markers.windows.includes(keepMs))
+        await bucket.put(windowKey(clusterId, keepMs), encodeText(clusterId));
+    if (!markers.hasMarker) await bucket.put(markerKey(clusterId), encodeText(clusterId));
   }
 
   /** Of two copies that show their claims at once, at least one sees the other's in the check that follows. */
@@ -145,7 +154,8 @@ export class Guard {
     if (keys.length === 0) return;
     await this.permit();
     if (deps.status.isContested || (await this.#checkMarkers()).isContested) return;
-    if (deps.status.fence !== undefined) throw new NotNow("Another look has found a copy");
+    if (deps.status.fence !== undefined)
+      throw new NotNow("A concurrent check has fenced this leader");
     await Promise.all(keys.map((key) => bucket.delete(key)));
   }
 
@@ -169,14 +179,15 @@ export class Guard {
       after = key;
     }
     const markers = await this.#checkMarkers();
-    const bound = uploadBound(markers.claims, claimsOf(term.deps.replica));
-    const { settings } = term.deps;
-    // The folder was emptied, or lacks the cluster's marker or this leader's window or claim, so
-    // the backup must begin again.
-    const isMarked = markers.hasMarker && markers.windows.includes(settings.keepMs);
-    if (!isMarked || bound !== Infinity) term.end();
+    const { replica, settings } = term.deps;
+    const hasThisClaim = uploadBound(markers.claims, claimsOf(replica)) === Infinity;
+    if (!(hasThisClaim && markers.hasMarker && markers.windows.includes(settings.keepMs))) {
+      // Somebody has deleted markers, so the backup begins again, with `checkAtStart`.
+      term.end();
+      throw new Deposed();
+    }
     if (newest && (await this.#differs(newest.last, newest.checksum)))
-      await this.#diverge(bound === undefined);
+      await this.#diverge({ mayBeOriginal: false });
     this.uploaded.clear();
     this.#after = after;
     this.#passed(nowMs);
@@ -193,10 +204,12 @@ export class Guard {
     if (isEmpty && foldersOf(packsOf(replica.state)).has(term.clusterId)) this.#fence("foreign");
     const isOtherNamed = (): boolean =>
       markers.named.some((one) => one !== claimsOf(replica).named);
-    const isClaimed = (): boolean => foreignAmong(markers.claims, claimsOf(replica)).length > 0;
-    // The markers may be those of a newer leader of this cluster.
-    if (isOtherNamed() || isClaimed()) await term.confirm();
-    if (isOtherNamed() || isClaimed()) await this.#diverge(!isOtherNamed());
+    const hasForeignClaim = (): boolean =>
+      foreignAmong(markers.claims, claimsOf(replica)).length > 0;
+    // The markers may be those of a newer leader of this cluster. `confirm` applies its claims, so both are tested again.
+    if (isOtherNamed() || hasForeignClaim()) await term.confirm();
+    if (isOtherNamed() || hasForeignClaim())
+      await this.#diverge({ mayBeOriginal: !isOtherNamed() });
     this.#noteContest(markers.isContested);
     return markers;
   }
@@ -246,7 +259,7 @@ export class Guard {
    * the other copy's markers may be deleted later.
    * @param mayBeOriginal False: the other has gone on from their common past without a restart, or an operator has named it.
    */
-  async #diverge(mayBeOriginal: boolean): Promise<never> {
+  async #diverge({ mayBeOriginal }: { readonly mayBeOriginal: boolean }): Promise<never> {
     const term = this.#term;
     // No upload or deletion may begin while the verdict is stored.
     term.deps.status.fence ??= "unchecked";

@@ -45,6 +45,18 @@ export class Shipper {
     this.#inheritedMs = lackingMs;
   }
 
+  /** Takes note of a complete checkpoint, with the flaw and the bytes of the log that it found at its beginning. */
+  checkpointStored(begun: {
+    readonly flaw: Flaw | undefined;
+    readonly logBytes: number;
+    readonly takenMs: number;
+  }): void {
+    this.bytes -= begun.logBytes;
+    if (this.flaw === begun.flaw) this.flaw = undefined;
+    // A flaw that arose during the upload is not mended.
+    else if (this.flaw) this.flaw.sinceMs = begun.takenMs;
+  }
+
   /** A restore has all committed entries before this time; `Infinity` if it lacks none. Must be read at every tick. */
   get lackingMs(): number {
     if (this.#inheritedMs !== undefined)

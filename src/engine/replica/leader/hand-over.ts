@@ -6,6 +6,9 @@
 // 2. `paused`: a successor and a majority have answered. Writes pause, and Raft lets the successor stand.
 // 3. `electing`: this node no longer leads. The attempt ends when the next leader is known.
 //
+// A disk is *stuck* once the leader has waited for it as long as it may (`#untilStuckMs`). Then, or if a full disk has no room
+// for them, the last entries are never written, and the successor stands without them (`isAtOnce`).
+//
 // `CAUSES` has all that differs by cause. Only availability depends on this file: Raft is safe whoever is told to stand.
 // DESIGN.md states the rules.
 
@@ -134,7 +137,10 @@ export class HandOver {
     } else if (attempt === undefined) {
       const wanted = this.#isDue("priority") ? this.#outranking() : undefined;
       if (wanted !== undefined) this.#begin("priority", wanted);
-    } else if (CAUSES[attempt.cause].isOfDisk) this.#attempt = undefined;
+    } else if (CAUSES[attempt.cause].isOfDisk) {
+      // The disk has recovered, and nobody awaits this attempt.
+      this.#attempt = undefined;
+    }
   }
 
   /** Why this node cannot go on leading; undefined if it can. */
@@ -142,7 +148,13 @@ export class HandOver {
     const { consensus, gate, health } = this.#replica;
     if (health.isStopping) return "stop";
     if (consensus.log.isFull && gate.isEstablished) return "full";
-    return this.#untilStuckMs <= consensus.tuning.yieldMs / 2 ? "stall" : undefined;
+    // The probe begins early, so that a successor is proven by the time that the disk is stuck.
+    return this.#untilStuckMs <= this.#proofMs ? "stall" : undefined;
+  }
+
+  /** For how long a successor must be fit before a stalled leader yields. When a stall of all disks ends, some disk is the first. */
+  get #proofMs(): number {
+    return this.#replica.consensus.tuning.yieldMs / 2;
   }
 
   /** Whether an attempt may begin now. */
@@ -205,11 +217,12 @@ export class HandOver {
     const { log, membership, raft } = this.#replica.consensus;
     const able = membership.voters.filter((nodeId) => nodeId !== raft.nodeId && isAble(nodeId));
     const { isStalled, triesOnce } = CAUSES[cause];
-    const isStuck = isStalled || (this.#untilStuckMs <= 0 && !log.isFull);
-    if (able.length + Number(!isStuck) <= membership.voters.length / 2) return undefined;
+    // A vote overwrites a file in place, so a disk that waits only for room can store it.
+    const cannotVote = isStalled || (this.#untilStuckMs <= 0 && !log.isFull);
+    if (able.length + Number(!cannotVote) <= membership.voters.length / 2) return undefined;
     const hasFailed = (nodeId: string): boolean => this.#failed.has(nodeId);
     return able
-      .filter((id) => id === (wanted ?? id) && this.#matchOf(id) >= index)
+      .filter((id) => (wanted === undefined || id === wanted) && this.#matchOf(id) >= index)
       .filter((id) => !(triesOnce && hasFailed(id)))
       .sort(
         (a, b) =>
@@ -284,7 +297,7 @@ export class HandOver {
       return running.nowMs - ledMs > tuning.changeMs
         ? failure("No leader was elected in time")
         : undefined;
-    const isWanted = leaderId !== raft.nodeId && leaderId === (wanted ?? leaderId);
+    const isWanted = leaderId !== raft.nodeId && (wanted === undefined || leaderId === wanted);
     return isWanted ? succeed(leaderId) : failure(`Node ${leaderId} was elected instead`);
   }
 
@@ -299,7 +312,7 @@ export class HandOver {
   /** Pauses writes for a proven successor, if there is one. */
   #offer(attempt: Attempt): void {
     const { consensus, health, writes } = this.#replica;
-    const { logger, raft, running, tuning } = consensus;
+    const { logger, raft, running } = consensus;
     const { why, isOfDisk, isStalled } = CAUSES[attempt.cause];
     const isAtOnce = this.#cannotFinishWrites;
     const index = isAtOnce ? raft.commitIndex : attempt.index;
@@ -309,9 +322,8 @@ export class HandOver {
       return;
     }
     attempt.provenMs ??= running.nowMs;
-    // When a stall of all disks ends, some disk is the first. So the others must be better off for a while.
-    const isEarly = running.nowMs - attempt.provenMs < tuning.yieldMs / 2;
-    if (isStalled && (isEarly || !isAtOnce)) return;
+    const isProofOld = running.nowMs - attempt.provenMs >= this.#proofMs;
+    if (isStalled && !(isAtOnce && isProofOld)) return;
     logger[isOfDisk ? "warn" : "info"]("leadership_offered", { node: to, why });
     attempt.phase = { kind: "paused", to, isAtOnce };
     if (!isAtOnce && writes.batcher.isOpen) writes.batcher.seal();

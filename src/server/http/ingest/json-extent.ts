@@ -52,6 +52,7 @@ export class JsonExtent {
 /** Whether a word is a number, `true`, `false` or `null`. A regular expression would take a second for a body of digits. */
 function isScalar(bytes: Uint8Array, start: number, end: number): boolean {
   const first = bytes[start] as number;
+  // Letters sort after the digits and the minus.
   if (first > COLON) return WORDS.some((word) => sameBytes(bytes, start, end, word));
   const whole = start + Number(first === MINUS);
   let at = bytes[whole] === ZERO ? whole + 1 : afterDigits(bytes, whole);

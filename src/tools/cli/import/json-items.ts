@@ -1,4 +1,7 @@
 // Finds the lists inside JSON documents, and cuts one of them out of a stream, for `ayder import --items`.
+//
+// With `--items data.rows`, the text `{"data":{"rows":[1,2]}}` becomes `[1,2]`. Line feeds outside the list stay, so that errors
+// name the right line. A file may have many documents, such as the pages of an API, and so many lists with that path.
 
 import { COMMA, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json/json-scanner.ts";
 import {
@@ -27,17 +30,21 @@ interface Frame {
   readonly isList: boolean;
   /** The names that lead to it, with dots. Empty outside all objects; undefined when it is not followed. */
   readonly path: string | undefined;
-  /** Whether a list with a name is around it. */
-  readonly isInList: boolean;
-  /** The sum of `found` and `lacking` at its beginning. */
-  readonly counted: number;
+  /** Whether a list with a name is around it, at any distance. */
+  readonly isInNamedList: boolean;
+  /** The value of `#outcomes` when it began. */
+  readonly outcomesAtStart: number;
 }
+
+/** The file is like a list of its documents. */
+const ROOT: Frame = { isList: true, path: "", isInNamedList: false, outcomesAtStart: 0 };
 
 /** Follows the names in a stream of JSON. Inside the wanted list it only matches brackets: the reader of the items checks them. */
 export class ListCutter {
-  /** The number of wanted lists, and of the objects and strings at which their path ends too early. */
+  /** The number of lists with the wanted path. */
   found = 0;
-  lacking = 0;
+  /** The number of objects and strings on that path which have no such list inside. */
+  withoutList = 0;
   readonly #walker = new JsonWalker();
   /** The line in which the next piece begins. */
   #line = 1;
@@ -62,8 +69,12 @@ export class ListCutter {
   /** Returns the wanted lists in the next piece, and of all other text only the line feeds. Throws `BadInput`. */
   take(piece: string): string {
     let [kept, from] = ["", 0];
-    const keepUpTo = (end: number, isList: boolean): void => {
-      kept += isList ? piece.slice(from, end) : "\n".repeat(lineFeedsIn(piece, from, end));
+    const copyUpTo = (end: number): void => {
+      kept += piece.slice(from, end);
+      from = end;
+    };
+    const blankUpTo = (end: number): void => {
+      kept += "\n".repeat(lineFeedsIn(piece, from, end));
       from = end;
     };
     const walker = this.#walker;
@@ -73,12 +84,13 @@ export class ListCutter {
       if (this.#listDepth === undefined) this.#check(token, piece);
       if (token === QUOTE && !walker.isRest) this.#beginString();
       else if (token === OPEN_OBJECT || token === OPEN_LIST) {
-        if (this.#open(token === OPEN_LIST)) keepUpTo(walker.start, false);
+        if (this.#open(token === OPEN_LIST)) blankUpTo(walker.start);
       } else if (token === CLOSE_OBJECT || token === CLOSE_LIST) {
-        if (this.#close(token === CLOSE_LIST)) keepUpTo(walker.end, true);
+        if (this.#close(token === CLOSE_LIST)) copyUpTo(walker.end);
       }
     }
-    keepUpTo(piece.length, this.#listDepth !== undefined);
+    if (this.#listDepth === undefined) blankUpTo(piece.length);
+    else copyUpTo(piece.length);
     this.#line += lineFeedsIn(piece);
     return kept;
   }
@@ -119,11 +131,16 @@ export class ListCutter {
   }
 
   #beginString(): void {
-    // It may be a page that was encoded twice.
+    // A string in the place of a document may be a page that was encoded twice.
     const frame = this.#frames.at(-1);
-    if (frame?.isList && this.#isOnTheWay(frame)) this.lacking += 1;
+    if (frame?.isList && this.#isOnTheWay(frame)) this.withoutList += 1;
   }
 
+  get #outcomes(): number {
+    return this.found + this.withoutList;
+  }
+
+  /** Whether the wanted list could be inside a frame. */
   #isOnTheWay({ path }: Frame): boolean {
     return path === "" || (path !== undefined && this.#wanted?.startsWith(`${path}.`) === true);
   }
@@ -132,29 +149,25 @@ export class ListCutter {
   #open(isList: boolean): boolean {
     if (this.#frames.length === DEPTH_MAX)
       throw new BadInput(`The file is nested deeper than ${DEPTH_MAX} levels`);
-    const around = this.#frames.at(-1) ?? { isList: true, path: "", isInList: false, counted: 0 };
+    const around = this.#frames.at(-1) ?? ROOT;
     const path = this.#listDepth === undefined ? this.#pathIn(around) : undefined;
     const isItem = around.isList && around.path !== "";
-    this.#frames.push({
-      isList,
-      path,
-      isInList: around.isInList || isItem,
-      counted: this.found + this.lacking,
-    });
+    const isInNamedList = around.isInNamedList || isItem;
+    this.#frames.push({ isList, path, isInNamedList, outcomesAtStart: this.#outcomes });
     if (path === undefined) return false;
-    if (
-      !isList &&
-      isItem &&
-      !around.isInList &&
-      (this.#sizes.has(path) || this.#sizes.size < LISTS_MAX)
-    )
-      this.#sizes.set(path, (this.#sizes.get(path) ?? 0) + 1);
+    if (!isList && isItem && !around.isInNamedList) this.#countObjectIn(path);
     if (!isList || path !== this.#wanted) return false;
     this.found += 1;
     this.#listDepth = this.#frames.length - 1;
     return true;
   }
 
+  #countObjectIn(path: string): void {
+    if (this.#sizes.has(path) || this.#sizes.size < LISTS_MAX)
+      this.#sizes.set(path, (this.#sizes.get(path) ?? 0) + 1);
+  }
+
+  /** The path of a value that begins in a frame. The items of a list have the list's path. */
   #pathIn({ isList, path }: Frame): string | undefined {
     if (isList || path === undefined) return path;
     if (path.length + this.#text.length - QUOTES >= PATH_CHARS_MAX) return undefined;
@@ -169,8 +182,9 @@ export class ListCutter {
   /** Returns whether the wanted list ends. */
   #close(isList: boolean): boolean {
     const frame = this.#frames.pop();
-    if (!isList && frame?.counted === this.found + this.lacking && this.#isOnTheWay(frame))
-      this.lacking += 1;
+    // Nothing inside this object was counted, so it lacks the list.
+    if (!isList && frame?.outcomesAtStart === this.#outcomes && this.#isOnTheWay(frame))
+      this.withoutList += 1;
     if (this.#frames.length !== this.#listDepth) return false;
     this.#listDepth = undefined;
     return true;

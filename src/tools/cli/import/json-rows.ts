@@ -76,10 +76,10 @@ async function* listsOf(
   const cutter = new ListCutter(path);
   for await (const piece of source.read()) yield cutter.take(piece);
   cutter.end();
-  const { found, lacking, largest } = cutter;
+  const { found, withoutList, largest } = cutter;
   if (found === 0)
     throw new BadInput(`--items ${path}: the file has no list of that name${itemsAdvice(largest)}`);
-  if (lacking > 0) note(`${lacking} objects have no list ${path}, and are left out`);
+  if (withoutList > 0) note(`${withoutList} objects have no list ${path}, and are left out`);
 }
 
 async function* valuesOf(

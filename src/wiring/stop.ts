@@ -29,7 +29,7 @@ async function retire({ live }: Node): Promise<void> {
   const leads = (): boolean => raft.role === "leader";
   const hasLed = leads();
   live.replica.retire();
-  await waitFor(() => !handOver.isOwed, STOP_HAND_OVER_MS);
+  await waitFor(() => !handOver.delaysStop, STOP_HAND_OVER_MS);
   if (!hasLed || leads()) return;
   await waitFor(() => !leaderChange.isUnderWay, STOP_DRAIN_MS);
   await Bun.sleep(STOP_REDIRECT_MS);

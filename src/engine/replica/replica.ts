@@ -627,7 +627,7 @@ export class Replica {
 
   /** Whether no write is in flight. A stopping leader must also have handed over leadership, if another voter can take it. */
   get isIdle(): boolean {
-    return this.writes.isDrained && !this.handOver.isOwed;
+    return this.writes.isDrained && !this.handOver.delaysStop;
   }
 
   /**

@@ -90,8 +90,8 @@ test.each([
       group: "g",
       decoding: undefined,
       sharedBytesMax: 600_000,
-      store: async ({ known, position, nextOffset, file }) => {
-        stored.push([known.partition, position, nextOffset, file.records]);
+      store: async ({ bounds, position, nextOffset, file }) => {
+        stored.push([bounds.partition, position, nextOffset, file.records]);
       },
     });
 

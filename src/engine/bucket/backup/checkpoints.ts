@@ -1,8 +1,10 @@
 // Uploads checkpoints: the stream of an ordinary backup in parts, then its description.
 //
-// A checkpoint has two purposes. Restores need one at once if the bucket has none, or the uploaded log
-// has a gap, and also when the format has risen, or they would have to replay or store too much. And the
-// periodic erasure (`erasure.ts`) needs one to replace those that have deleted data.
+// A checkpoint is due:
+//
+// - at once, if the bucket has none or the uploaded log has a gap;
+// - if the format has risen, or a restore would have to replay or store too much;
+// - if the periodic erasure (`erasure.ts`) must replace those that have deleted data.
 //
 // `#take` takes these steps:
 //
@@ -227,7 +229,7 @@ export class Checkpoints {
   #put(key: string, bytes: Uint8Array): Promise<void> {
     const term = this.#term;
     const upload = async (): Promise<void> => {
-      // The bucket takes the bytes away.
+      // `bucket.put` takes over its buffer, so each attempt needs a copy.
       const copy = new Uint8Array(bytes.length);
       for (let at = 0; at < bytes.length; at += STEP_BYTES) {
         copy.set(bytes.subarray(at, at + STEP_BYTES), at);

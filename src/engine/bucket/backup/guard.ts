@@ -4,7 +4,8 @@
 // deletes anything until an operator names one.
 //
 // A claim is a random name that each leader commits to its log and then uploads. An heir is a
-// restored cluster that has taken the folder over. `../DESIGN.md` has the other terms.
+// restored cluster that has taken the folder over. An operator *names* the owner with `ayder claim`,
+// which puts one random token into both that copy's log and the folder. `../DESIGN.md` has the other terms.
 //
 // A check of the folder lists its marker objects and its newest log objects.
 //
@@ -98,7 +99,7 @@ export class Guard {
     this.#hasDrawn = true;
     const found = await findEnd(term);
     this.found = found;
-    // A claim is in the bucket before its leader's objects, so it is listed after them.
+    // A leader uploads its claim first, so this later listing has the claim of every object that was found.
     const markers = await this.#checkMarkers();
     const ends = endsOf(found);
     let differs = false;
@@ -107,17 +108,18 @@ export class Guard {
     const hasOwnClaim = bound !== undefined;
     const isBeyondBound = hasOwnClaim && (ends.at(-1)?.index ?? 0) > bound;
     if (differs || isBeyondBound) await this.#diverge({ mayBeOriginal: !hasOwnClaim });
-    await this.#mark(markers, ends.length > 0);
-    await this.#showClaim();
+    await this.#uploadMissingMarkers(markers, ends.length > 0);
+    await this.#uploadClaimAndCheck();
     this.#after = found.lastKey;
     this.#passed(nowMs);
     return found;
   }
 
   /** Uploads the windows and the cluster's marker, where the folder lacks them. */
-  async #mark(markers: Markers, hasBackup: boolean): Promise<void> {
+  async #uploadMissingMarkers(markers: Markers, hasBackup: boolean): Promise<void> {
     const { bucket, clusterId, deps } = this.#term;
     const isUsed = markers.hasMarker || markers.hasPacks || hasBackup;
+    // A used folder without windows is that of an older version, so the longest window is assumed.
     this.windows = isUsed && markers.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : markers.windows;
     for (const keepMs of [...this.windows, deps.settings.keepMs])
       if (!markers.windows.includes(keepMs))
@@ -125,8 +127,8 @@ export class Guard {
     if (!markers.hasMarker) await bucket.put(markerKey(clusterId), encodeText(clusterId));
   }
 
-  /** Of two copies that show their claims at once, at least one sees the other's in the check that follows. */
-  async #showClaim(): Promise<void> {
+  /** Of two copies that upload their claims at once, at least one sees the other's in the check that follows. */
+  async #uploadClaimAndCheck(): Promise<void> {
     const term = this.#term;
     const { history } = claimsOf(term.deps.replica);
     const own = history.at(-1);
@@ -199,17 +201,18 @@ export class Guard {
     const { replica } = term.deps;
     const markers = await readMarkers(term.bucket, term.clusterId);
     this.markers = markers;
-    if (markers.hasHeir) this.#fence("inherited");
+    if (markers.hasHeir) this.#fenceAndThrow("inherited");
     const isEmpty = !markers.hasMarker && !markers.hasPacks;
-    if (isEmpty && foldersOf(packsOf(replica.state)).has(term.clusterId)) this.#fence("foreign");
-    const isOtherNamed = (): boolean =>
+    if (isEmpty && foldersOf(packsOf(replica.state)).has(term.clusterId))
+      this.#fenceAndThrow("foreign");
+    const isOtherCopyNamed = (): boolean =>
       markers.named.some((one) => one !== claimsOf(replica).named);
     const hasForeignClaim = (): boolean =>
       foreignAmong(markers.claims, claimsOf(replica)).length > 0;
     // The markers may be those of a newer leader of this cluster. `confirm` applies its claims, so both are tested again.
-    if (isOtherNamed() || hasForeignClaim()) await term.confirm();
-    if (isOtherNamed() || hasForeignClaim())
-      await this.#diverge({ mayBeOriginal: !isOtherNamed() });
+    if (isOtherCopyNamed() || hasForeignClaim()) await term.confirm();
+    if (isOtherCopyNamed() || hasForeignClaim())
+      await this.#diverge({ mayBeOriginal: !isOtherCopyNamed() });
     this.#noteContest(markers.isContested);
     return markers;
   }
@@ -257,7 +260,7 @@ export class Guard {
   /**
    * Fences this copy until an operator names it as the owner. The fence is stored in the log, because
    * the other copy's markers may be deleted later.
-   * @param mayBeOriginal False: the other has gone on from their common past without a restart, or an operator has named it.
+   * @param mayBeOriginal True if the folder cannot tell which copy is the original. It is then contested too.
    */
   async #diverge({ mayBeOriginal }: { readonly mayBeOriginal: boolean }): Promise<never> {
     const term = this.#term;
@@ -265,16 +268,16 @@ export class Guard {
     term.deps.status.fence ??= "unchecked";
     if (mayBeOriginal) await this.#contest();
     await changeClaims(term, () => ({ fencedAt: term.deps.settings.place }));
-    this.#fence("diverged");
+    this.#fenceAndThrow("diverged");
   }
 
   #refuseIfDiverged(): void {
     const { replica, settings, status } = this.#term.deps;
     if (status.fence === "diverged" || claimsOf(replica).fencedAt === settings.place)
-      this.#fence("diverged");
+      this.#fenceAndThrow("diverged");
   }
 
-  #fence(fence: Exclude<Fence, "unchecked">): never {
+  #fenceAndThrow(fence: Exclude<Fence, "unchecked">): never {
     const { logger, status } = this.#term.deps;
     this.#term.check();
     if (status.fence !== fence) logger.error(FENCES[fence].event);

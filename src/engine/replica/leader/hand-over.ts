@@ -9,8 +9,9 @@
 // A disk is *stuck* once the leader has waited for it as long as it may (`#untilStuckMs`). Then, or if a full disk has no room
 // for them, the last entries are never written, and the successor stands without them (`isAtOnce`).
 //
-// `CAUSES` has all that differs by cause. Only availability depends on this file: Raft is safe whoever is told to stand.
-// DESIGN.md states the rules.
+// A peer is *fit* if it reports no trouble, *proven* if it has also answered the last probe, and *trusted* if it has been fit for
+// long (`health.ts`). `tick` decides when an attempt begins, and `CAUSES` how its cause changes its course. Only availability
+// depends on this file: Raft is safe whoever is told to stand. DESIGN.md states the rules.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -27,7 +28,7 @@ interface Rules {
   /** The cause, as the log names it. */
   readonly why: string;
   /** This node's disk is in trouble. That is logged as a warning, and nobody waits for the outcome: attempts go on while it lasts. */
-  readonly isOfDisk?: true;
+  readonly isDiskTrouble?: true;
   /** This node cannot store a vote, so the others must be a majority without it. It yields only once it is stuck. */
   readonly isStalled?: true;
   /** A voter that has failed to take over gets no second try. */
@@ -37,8 +38,8 @@ interface Rules {
 const CAUSES: Readonly<Record<Cause, Rules>> = {
   request: { why: "requested" },
   stop: { why: "the node stops", triesOnce: true },
-  full: { why: "the disk is full", isOfDisk: true },
-  stall: { why: "the disk does not answer", isOfDisk: true, isStalled: true },
+  full: { why: "the disk is full", isDiskTrouble: true },
+  stall: { why: "the disk does not answer", isDiskTrouble: true, isStalled: true },
   priority: { why: "priority" },
 };
 
@@ -103,7 +104,7 @@ export class HandOver {
   }
 
   /** Whether a stop should wait, because this leader is handing over or can. */
-  get isOwed(): boolean {
+  get delaysStop(): boolean {
     const { consensus, health } = this.#replica;
     if (!health.isStopping || consensus.raft.role !== "leader") return false;
     return this.#attempt?.phase.kind === "paused" || this.#mayWork("stop");
@@ -137,7 +138,7 @@ export class HandOver {
     } else if (attempt === undefined) {
       const wanted = this.#isDue("priority") ? this.#outranking() : undefined;
       if (wanted !== undefined) this.#begin("priority", wanted);
-    } else if (CAUSES[attempt.cause].isOfDisk) {
+    } else if (CAUSES[attempt.cause].isDiskTrouble) {
       // The disk has recovered, and nobody awaits this attempt.
       this.#attempt = undefined;
     }
@@ -149,11 +150,14 @@ export class HandOver {
     if (health.isStopping) return "stop";
     if (consensus.log.isFull && gate.isEstablished) return "full";
     // The probe begins early, so that a successor is proven by the time that the disk is stuck.
-    return this.#untilStuckMs <= this.#proofMs ? "stall" : undefined;
+    return this.#untilStuckMs <= this.#fitMsMin ? "stall" : undefined;
   }
 
-  /** For how long a successor must be fit before a stalled leader yields. When a stall of all disks ends, some disk is the first. */
-  get #proofMs(): number {
+  /**
+   * For how long a successor must be fit before a stalled leader yields. After a stall of all disks, a peer may recover just before
+   * this node, which is no reason to hand over.
+   */
+  get #fitMsMin(): number {
     return this.#replica.consensus.tuning.yieldMs / 2;
   }
 
@@ -195,10 +199,12 @@ export class HandOver {
     this.#replica.health.probe();
   }
 
-  /** How much longer this leader may wait for its disk. A new segment takes several fsyncs, so a wait for one gets more time. */
+  /** How much longer this leader may wait for its disk. */
   get #untilStuckMs(): number {
     const { log, tuning } = this.#replica.consensus;
-    return (log.isIdle ? tuning.hungMs : tuning.yieldMs) - this.#replica.diskWatch.overdueMs;
+    // With no write in flight, entries can only wait for a new segment. That takes several fsyncs, and so gets more time.
+    const patienceMs = log.isIdle ? tuning.hungMs : tuning.yieldMs;
+    return patienceMs - this.#replica.diskWatch.overdueMs;
   }
 
   #matchOf(nodeId: string): number {
@@ -218,8 +224,9 @@ export class HandOver {
     const able = membership.voters.filter((nodeId) => nodeId !== raft.nodeId && isAble(nodeId));
     const { isStalled, triesOnce } = CAUSES[cause];
     // A vote overwrites a file in place, so a disk that waits only for room can store it.
-    const cannotVote = isStalled || (this.#untilStuckMs <= 0 && !log.isFull);
-    if (able.length + Number(!cannotVote) <= membership.voters.length / 2) return undefined;
+    const canStoreVote = !isStalled && (this.#untilStuckMs > 0 || log.isFull);
+    const votes = able.length + (canStoreVote ? 1 : 0);
+    if (votes <= membership.voters.length / 2) return undefined;
     const hasFailed = (nodeId: string): boolean => this.#failed.has(nodeId);
     return able
       .filter((id) => (wanted === undefined || id === wanted) && this.#matchOf(id) >= index)
@@ -259,7 +266,7 @@ export class HandOver {
     const { membership, running, tuning } = consensus;
     const { cause, wanted } = attempt;
     const ageMs = running.nowMs - attempt.beganMs;
-    if (CAUSES[cause].isOfDisk) {
+    if (CAUSES[cause].isDiskTrouble) {
       // The next attempt probes again, so that no proof gets old.
       if (ageMs > 2 * tuning.changeMs) return failure("No voter is better off");
     } else if (!this.#mayWork(cause, wanted)) {
@@ -305,6 +312,7 @@ export class HandOver {
   get #cannotFinishWrites(): boolean {
     const { consensus, diskWatch } = this.#replica;
     const { log, raft } = consensus;
+    // No write is in flight, although Raft has entries that have no place in a file yet.
     const lacksSegment = log.isIdle && raft.lastIndex > log.placedEnd.index;
     return this.#untilStuckMs <= 0 || (log.isFull && (lacksSegment || diskWatch.isStalling));
   }
@@ -313,7 +321,7 @@ export class HandOver {
   #offer(attempt: Attempt): void {
     const { consensus, health, writes } = this.#replica;
     const { logger, raft, running } = consensus;
-    const { why, isOfDisk, isStalled } = CAUSES[attempt.cause];
+    const { why, isDiskTrouble, isStalled } = CAUSES[attempt.cause];
     const isAtOnce = this.#cannotFinishWrites;
     const index = isAtOnce ? raft.commitIndex : attempt.index;
     const to = this.#successor(attempt, (id) => health.isProven(id), index);
@@ -322,9 +330,9 @@ export class HandOver {
       return;
     }
     attempt.provenMs ??= running.nowMs;
-    const isProofOld = running.nowMs - attempt.provenMs >= this.#proofMs;
-    if (isStalled && !(isAtOnce && isProofOld)) return;
-    logger[isOfDisk ? "warn" : "info"]("leadership_offered", { node: to, why });
+    const isFitLongEnough = running.nowMs - attempt.provenMs >= this.#fitMsMin;
+    if (isStalled && !(isAtOnce && isFitLongEnough)) return;
+    logger[isDiskTrouble ? "warn" : "info"]("leadership_offered", { node: to, why });
     attempt.phase = { kind: "paused", to, isAtOnce };
     if (!isAtOnce && writes.batcher.isOpen) writes.batcher.seal();
     consensus.drive({ kind: "transfer", to, isAtOnce });

@@ -32,12 +32,26 @@ interface Frame {
   readonly path: string | undefined;
   /** Whether a list with a name is around it, at any distance. */
   readonly isInNamedList: boolean;
-  /** The value of `#outcomes` when it began. */
-  readonly outcomesAtStart: number;
+  /** The value of `#hitsAndMisses` when it began. */
+  readonly hitsAndMissesAtStart: number;
 }
 
 /** The file is like a list of its documents. */
-const ROOT: Frame = { isList: true, path: "", isInNamedList: false, outcomesAtStart: 0 };
+const ROOT: Frame = { isList: true, path: "", isInNamedList: false, hitsAndMissesAtStart: 0 };
+
+/** Counts the objects in each outermost list with a name, so that an error can suggest the likeliest one. */
+class ListSizes {
+  readonly #byPath = new Map<string, number>();
+
+  get largest(): string | undefined {
+    return Array.from(this.#byPath).sort(([, a], [, b]) => b - a)[0]?.[0];
+  }
+
+  addObject(path: string): void {
+    if (this.#byPath.has(path) || this.#byPath.size < LISTS_MAX)
+      this.#byPath.set(path, (this.#byPath.get(path) ?? 0) + 1);
+  }
+}
 
 /** Follows the names in a stream of JSON. Inside the wanted list it only matches brackets: the reader of the items checks them. */
 export class ListCutter {
@@ -49,8 +63,7 @@ export class ListCutter {
   /** The line in which the next piece begins. */
   #line = 1;
   readonly #wanted: string | undefined;
-  /** The number of objects in each outermost list with a name. */
-  readonly #sizes = new Map<string, number>();
+  readonly #sizes = new ListSizes();
   readonly #frames: Frame[] = [];
   /** The number of frames around the wanted list, while the text is inside it. */
   #listDepth: number | undefined;
@@ -63,7 +76,7 @@ export class ListCutter {
 
   /** The path of the list with the most objects so far. */
   get largest(): string | undefined {
-    return Array.from(this.#sizes).sort(([, a], [, b]) => b - a)[0]?.[0];
+    return this.#sizes.largest;
   }
 
   /** Returns the wanted lists in the next piece, and of all other text only the line feeds. Throws `BadInput`. */
@@ -84,9 +97,11 @@ export class ListCutter {
       if (this.#listDepth === undefined) this.#check(token, piece);
       if (token === QUOTE && !walker.isRest) this.#beginString();
       else if (token === OPEN_OBJECT || token === OPEN_LIST) {
-        if (this.#open(token === OPEN_LIST)) blankUpTo(walker.start);
+        const beginsWanted = this.#open(token === OPEN_LIST);
+        if (beginsWanted) blankUpTo(walker.start);
       } else if (token === CLOSE_OBJECT || token === CLOSE_LIST) {
-        if (this.#close(token === CLOSE_LIST)) copyUpTo(walker.end);
+        const endsWanted = this.#close(token === CLOSE_LIST);
+        if (endsWanted) copyUpTo(walker.end);
       }
     }
     if (this.#listDepth === undefined) blankUpTo(piece.length);
@@ -119,14 +134,17 @@ export class ListCutter {
   /** The position at which the last token shows that the text is not JSON; undefined if it may be. */
   #faultAt(token: number, piece: string): number | undefined {
     const { start, end, isCut, isInOrder } = this.#walker;
+    // Between documents, only a comma or the next one may stand.
     if (this.#frames.length === 0)
       return [OPEN_OBJECT, OPEN_LIST, COMMA].includes(token) ? undefined : start;
     if (token === WORD) {
       const excess = this.#text.length - WORD_CHARS_MAX;
       if (excess > 0) return end - excess;
+      // A word that the piece has cut is judged when its rest arrives.
       return isCut || (isInOrder && SCALAR.test(this.#text)) ? undefined : end;
     }
     if (!isInOrder) return start;
+    // A string must not contain a raw line feed, at which the walker cuts it.
     return piece[end - 1] === "\n" ? end - 1 : undefined;
   }
 
@@ -136,7 +154,7 @@ export class ListCutter {
     if (frame?.isList && this.#isOnTheWay(frame)) this.withoutList += 1;
   }
 
-  get #outcomes(): number {
+  get #hitsAndMisses(): number {
     return this.found + this.withoutList;
   }
 
@@ -151,20 +169,15 @@ export class ListCutter {
       throw new BadInput(`The file is nested deeper than ${DEPTH_MAX} levels`);
     const around = this.#frames.at(-1) ?? ROOT;
     const path = this.#listDepth === undefined ? this.#pathIn(around) : undefined;
-    const isItem = around.isList && around.path !== "";
-    const isInNamedList = around.isInNamedList || isItem;
-    this.#frames.push({ isList, path, isInNamedList, outcomesAtStart: this.#outcomes });
+    const isItemOfNamedList = around.isList && around.path !== "";
+    const isInNamedList = around.isInNamedList || isItemOfNamedList;
+    this.#frames.push({ isList, path, isInNamedList, hitsAndMissesAtStart: this.#hitsAndMisses });
     if (path === undefined) return false;
-    if (!isList && isItem && !around.isInNamedList) this.#countObjectIn(path);
+    if (!isList && isItemOfNamedList && !around.isInNamedList) this.#sizes.addObject(path);
     if (!isList || path !== this.#wanted) return false;
     this.found += 1;
     this.#listDepth = this.#frames.length - 1;
     return true;
-  }
-
-  #countObjectIn(path: string): void {
-    if (this.#sizes.has(path) || this.#sizes.size < LISTS_MAX)
-      this.#sizes.set(path, (this.#sizes.get(path) ?? 0) + 1);
   }
 
   /** The path of a value that begins in a frame. The items of a list have the list's path. */
@@ -182,8 +195,8 @@ export class ListCutter {
   /** Returns whether the wanted list ends. */
   #close(isList: boolean): boolean {
     const frame = this.#frames.pop();
-    // Nothing inside this object was counted, so it lacks the list.
-    if (!isList && frame?.outcomesAtStart === this.#outcomes && this.#isOnTheWay(frame))
+    // Only the innermost object that lacks the list counts: `{"data":{}}` is one miss, not two.
+    if (!isList && frame?.hitsAndMissesAtStart === this.#hitsAndMisses && this.#isOnTheWay(frame))
       this.withoutList += 1;
     if (this.#frames.length !== this.#listDepth) return false;
     this.#listDepth = undefined;

@@ -155,7 +155,7 @@ class Export {
         const { records, passedOver } = await this.#writeFile(draft);
         if (passedOver > 0)
           output.complain(
-            `Passed over ${passedOver} offsets of partition ${draft.known.partition}: the topic deleted them before the export read them`,
+            `Passed over ${passedOver} offsets of partition ${draft.bounds.partition}: the topic deleted them before the export read them`,
           );
         done.passedOver += passedOver;
         done.records += records;
@@ -257,11 +257,16 @@ class Export {
   }
 
   /** Writes and commits the next file of a partition. */
-  async #writeFile({ known, file, position, nextOffset }: Draft): Promise<Omit<Progress, "files">> {
-    const { partition } = known;
+  async #writeFile({
+    bounds,
+    file,
+    position,
+    nextOffset,
+  }: Draft): Promise<Omit<Progress, "files">> {
+    const { partition } = bounds;
     const { records } = file;
     const { start_offset: startOffset } =
-      (records > 0 && (await this.#lookUp())[partition]) || known;
+      (records > 0 && (await this.#lookUp())[partition]) || bounds;
     // Gaps at or after the start offset are those of compaction and transactions.
     const from = Math.max(position, this.#reported.get(partition) ?? 0);
     const end = Math.max(from, records > 0 ? Math.min(startOffset, nextOffset) : startOffset);

@@ -11,9 +11,10 @@ import { ParquetFile, RECORD_BYTES } from "./file.ts";
 
 /** The records of one partition for its next file. There may be none. */
 export interface Draft {
-  readonly known: Wire.Partition;
+  /** The partition with its first and next offset, as they were when the pass began. */
+  readonly bounds: Wire.Partition;
   readonly file: ParquetFile;
-  /** The offset after the group's committed one. */
+  /** The offset at which the draft was to begin: after the group's committed one, or in `readLocal` after the last draft. */
   position: number;
   /** The offset after the last one that was read. */
   nextOffset: number;
@@ -51,7 +52,7 @@ export class TopicReader {
     this.#sharedBytesMax = options.sharedBytesMax ?? SHARED_BYTES_MAX;
   }
 
-  /** Stores at least one draft of each partition, and at least the records below its `next_offset`. */
+  /** Stores at least one draft of each partition, and at least the records below its `next_offset`. @param partitions All of the topic. */
   async readAll(partitions: readonly Wire.Partition[]): Promise<void> {
     const listed = await this.#listPositions();
     for (const set of setsOf(partitions, listed, this.#sharedBytesMax)) {
@@ -63,10 +64,10 @@ export class TopicReader {
 
   /** Stores drafts of all records that one node has, whatever the group has committed. It needs no leader, and no commit. */
   async readLocal(partitions: readonly Wire.Partition[]): Promise<void> {
-    for (const known of partitions)
-      for (let position = known.start_offset, isBehind = true; isBehind; ) {
-        const draft = this.#draftOf(known, position);
-        isBehind = await this.#finish(draft, true, "&consistency=local");
+    for (const bounds of partitions)
+      for (let position = bounds.start_offset, isBehind = true; isBehind; ) {
+        const draft = this.#draftOf(bounds, position);
+        isBehind = await this.#fillAndStore(draft, { isLocal: true });
         position = draft.nextOffset;
       }
   }
@@ -74,7 +75,7 @@ export class TopicReader {
   /** The group's positions by partition. They may be out of date, because a follower can answer. */
   async #listPositions(): Promise<ReadonlyMap<number, number>> {
     const { ask, topic, group } = this.#options;
-    // A name sorts after its prefix, and a page has all partitions of its groups.
+    // `after` is exclusive, so the listing starts from the name without its last character. And a page has all partitions of its groups.
     for (let after: string | null = [...group].slice(0, -1).join(""); after !== null; ) {
       const path = `/broker/groups/${encodeURIComponent(topic)}?after=${encodeURIComponent(after)}`;
       const page: Wire.CommitPage = await ask(path);
@@ -93,32 +94,33 @@ export class TopicReader {
     partitions: number,
   ): Promise<void> {
     const open = new Map(
-      set.map((known) => [known.partition, this.#draftOf(known, listed.get(known.partition) ?? 0)]),
+      set.map((bounds) => [
+        bounds.partition,
+        this.#draftOf(bounds, listed.get(bounds.partition) ?? 0),
+      ]),
     );
     // A partition without an entry starts at the group's position.
     const offsets = new Map<number, number>();
     for (let partition = 0; partition < partitions; partition++)
       if (!open.has(partition)) offsets.set(partition, PAST_END);
     let damage: NodeUnavailable | undefined;
-    // A page reports damage only when no other partition has records, so their drafts are complete.
-    const unlessDamaged = (error: unknown): false => {
-      if (!(error instanceof NodeUnavailable) || error.refusal["error"] !== "records_damaged")
-        throw error;
-      damage = error;
-      return false;
-    };
-    while (open.size > 0 && (await this.#readPage(open, offsets).catch(unlessDamaged)))
-      // The estimate of a backlog can be too low, such as that of compressed records.
-      while (bytesOf(open) >= this.#sharedBytesMax) {
-        const { known, isBehind } = await this.#finishLargest(open);
-        offsets.set(known.partition, PAST_END);
-        if (isBehind) await this.#readAlone(known);
+    while (open.size > 0) {
+      try {
+        if (!(await this.#readPage(open, offsets))) break;
+      } catch (error) {
+        if (!(error instanceof NodeUnavailable) || error.refusal["error"] !== "records_damaged")
+          throw error;
+        // A page reports damage only when no other partition has records, so their drafts are complete.
+        damage = error;
+        break;
       }
+      await this.#storeLargestUntilFits(open, offsets);
+    }
     for (const draft of open.values()) {
-      open.delete(draft.known.partition);
+      open.delete(draft.bounds.partition);
       // An outdated position would be reported as deleted records.
-      if (draft.file.records === 0 && draft.position < draft.known.start_offset)
-        draft.position = await this.#positionOf(draft.known);
+      if (draft.file.records === 0 && draft.position < draft.bounds.start_offset)
+        draft.position = await this.#positionOf(draft.bounds);
       await this.#options.store(draft);
     }
     if (damage !== undefined) throw damage;
@@ -138,7 +140,7 @@ export class TopicReader {
       if (draft === undefined) continue;
       // The page does not state the group's position. A first record at the listed position confirms it.
       if (draft.file.records === 0 && one.message.offset !== draft.position)
-        draft.position = await this.#positionOf(draft.known);
+        draft.position = await this.#positionOf(draft.bounds);
       draft.file.add(one);
     }
     for (const [name, offset] of Object.entries(page.next_offsets)) {
@@ -149,39 +151,45 @@ export class TopicReader {
     return page.truncated;
   }
 
-  /** Takes the largest draft out of `open`, completes it by reading its partition alone, and stores it. */
-  async #finishLargest(
+  /** The estimate of a backlog can be too low, such as that of compressed records. The largest partitions are then read alone. */
+  async #storeLargestUntilFits(
     open: Map<number, Draft>,
-  ): Promise<{ known: Wire.Partition; isBehind: boolean }> {
-    const draft = [...open.values()].reduce((largest, one) =>
-      one.file.bytes > largest.file.bytes ? one : largest,
-    );
-    open.delete(draft.known.partition);
-    return { known: draft.known, isBehind: await this.#finish(draft, true) };
+    offsets: Map<number, number>,
+  ): Promise<void> {
+    while (bytesOf(open) >= this.#sharedBytesMax) {
+      const draft = [...open.values()].reduce((largest, one) =>
+        one.file.bytes > largest.file.bytes ? one : largest,
+      );
+      open.delete(draft.bounds.partition);
+      offsets.set(draft.bounds.partition, PAST_END);
+      const isBehind = await this.#fillAndStore(draft);
+      if (isBehind) await this.#readAlone(draft.bounds);
+    }
   }
 
-  async #readAlone(known: Wire.Partition): Promise<void> {
-    for (let isBehind = true; isBehind; ) isBehind = await this.#readFile(known);
+  async #readAlone(bounds: Wire.Partition): Promise<void> {
+    for (let isBehind = true; isBehind; ) isBehind = await this.#readFile(bounds);
   }
 
   /** Reads and stores the next file of a partition. Returns whether another one is due. */
-  async #readFile(known: Wire.Partition): Promise<boolean> {
-    const page = await this.#consume<PartitionPage>(`/${known.partition}`, LINEARIZABLE);
-    const draft = this.#draftOf(known, (page.committed_offset ?? -1) + 1);
+  async #readFile(bounds: Wire.Partition): Promise<boolean> {
+    const page = await this.#consume<PartitionPage>(`/${bounds.partition}`, LINEARIZABLE);
+    const draft = this.#draftOf(bounds, (page.committed_offset ?? -1) + 1);
     await this.#add(draft, page);
-    return this.#finish(draft, page.truncated);
+    return this.#fillAndStore(draft, { isAtEnd: !page.truncated });
   }
 
   /** Reads on until the draft is full or its partition has no more records, and stores it. Returns whether another file is due. */
-  async #finish(draft: Draft, isTruncated: boolean, query = ""): Promise<boolean> {
-    for (let hasMore = isTruncated; hasMore && !draft.file.isFull; ) {
-      const place = `/${draft.known.partition}`;
+  async #fillAndStore(draft: Draft, { isAtEnd = false, isLocal = false } = {}): Promise<boolean> {
+    const query = isLocal ? "&consistency=local" : "";
+    for (let hasMore = !isAtEnd; hasMore && !draft.file.isFull; ) {
+      const place = `/${draft.bounds.partition}`;
       const page = await this.#consume<PartitionPage>(place, `offset=${draft.nextOffset}${query}`);
       await this.#add(draft, page);
       hasMore = page.truncated;
     }
     await this.#options.store(draft);
-    return draft.file.records > 0 && draft.nextOffset < draft.known.next_offset;
+    return draft.file.records > 0 && draft.nextOffset < draft.bounds.next_offset;
   }
 
   async #add(draft: Draft, page: PartitionPage): Promise<void> {
@@ -196,9 +204,9 @@ export class TopicReader {
     return (page.committed_offset ?? -1) + 1;
   }
 
-  #draftOf(known: Wire.Partition, position: number): Draft {
+  #draftOf(bounds: Wire.Partition, position: number): Draft {
     const file = new ParquetFile(this.#options.decoding !== undefined);
-    return { known, file, position, nextOffset: position };
+    return { bounds, file, position, nextOffset: position };
   }
 
   async #decode(messages: readonly WireMessage[]): Promise<readonly DecodedMessage[]> {
@@ -224,19 +232,19 @@ function setsOf(
 ): readonly (readonly Wire.Partition[])[] {
   const sets: Wire.Partition[][] = [];
   let filling: { readonly set: Wire.Partition[]; bytes: number } | undefined;
-  for (const known of partitions) {
-    const { partition, start_offset: start, next_offset: next } = known;
+  for (const bounds of partitions) {
+    const { partition, start_offset: start, next_offset: next } = bounds;
     const records = Math.max(0, next - Math.max(start, positions.get(partition) ?? 0));
-    const bytes = records * (RECORD_BYTES + known.bytes / Math.max(1, next - start));
+    const bytes = records * (RECORD_BYTES + bounds.bytes / Math.max(1, next - start));
     if (bytes > bytesMax) {
-      sets.push([known]);
+      sets.push([bounds]);
       continue;
     }
     if (filling === undefined || filling.bytes + bytes > bytesMax) {
       filling = { set: [], bytes: 0 };
       sets.push(filling.set);
     }
-    filling.set.push(known);
+    filling.set.push(bounds);
     filling.bytes += bytes;
   }
   return sets;

@@ -179,7 +179,7 @@ test("a stop does not wait for followers whose disks hang, but hands over if the
   leader.send(topic, "a");
   cluster.pass(2800);
   leader.replica.retire();
-  expect(leader.replica.handOver.isOwed).toBe(false);
+  expect(leader.replica.handOver.delaysStop).toBe(false);
   cluster.pass(1000);
   for (const { pace } of followers) pace.isStalled = false;
   cluster.pass(500);

@@ -7,10 +7,16 @@ import { CLOSE_OBJECT, JsonWalker, NONE } from "./json-walker.ts";
 const NEWLINE = 10;
 const SPACE = 32;
 
+/** Moves an end back over white space and control characters. */
+function trimmedEnd(bytes: Buffer, from: number): number {
+  let end = from;
+  while (end > 0 && (bytes[end - 1] as number) <= SPACE) end -= 1;
+  return end;
+}
+
 /** Without white space and control characters at the end, such as the Ctrl-Z of DOS. */
 export function trimmed(bytes: Buffer): Buffer {
-  let end = bytes.length;
-  while (end > 0 && (bytes[end - 1] as number) <= SPACE) end -= 1;
+  const end = trimmedEnd(bytes, bytes.length);
   return end === bytes.length ? bytes : bytes.subarray(0, end);
 }
 
@@ -30,7 +36,7 @@ export function mayNeedJoining(line: Buffer): boolean {
   const walker = new JsonWalker(line);
   // A brace that directly follows an object is out of order, so the walker stops at it.
   for (let token = walker.next(0); token !== NONE; token = walker.next(0))
-    if (token === OPEN_OBJECT && trimmed(line.subarray(0, walker.start)).at(-1) === CLOSE_OBJECT)
+    if (token === OPEN_OBJECT && line[trimmedEnd(line, walker.start) - 1] === CLOSE_OBJECT)
       return true;
   return walker.depth > 0;
 }

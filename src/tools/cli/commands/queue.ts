@@ -191,7 +191,7 @@ function pause(
   adminRequest: Plan["request"],
 ): Plan {
   if (job !== undefined || dead)
-    throw new FatalError("invalid_arguments", "--job and --dead are only for discard");
+    throw new FatalError("invalid_arguments", "pause and resume take no --job or --dead");
   const request = { ...adminRequest, body: { key } };
   return {
     request,

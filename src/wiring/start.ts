@@ -29,7 +29,6 @@ import {
   reachNotice,
   readPem,
 } from "../base/config/mod.ts";
-import { assert } from "../base/lib/assert.ts";
 import { FatalError } from "../base/lib/fatal.ts";
 import { collectWithin } from "../base/lib/runtime/collector.ts";
 import type { Logger } from "../base/lib/runtime/logger.ts";
@@ -92,7 +91,7 @@ export async function startNode(
   let isServing = false;
   const every = sharedTimer(tickMsOf(config), () => (isServing ? tickStrideOf(config, node) : 1));
   const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
-  const peers = () => serving.liveBroker && probeOf(node, disk)().cluster().peers;
+  const peers = () => serving.liveBroker && probeOf(serving, disk)().cluster().peers;
   const httpDeps = { logger, trace, monitor, every, wayTo, peers };
   const http: HttpServer = createHttp(serving, httpDeps, () => metrics());
   const kafka = await kafkaOf(serving, http, logger);
@@ -127,7 +126,7 @@ export async function startNode(
   });
   const first = await openNode(node, serving.lifecycle, logger, startedMs);
   const sources = { http, kafka, bucket, every, disk };
-  const metrics = lazyMetrics(serving, probeOf(node, disk), sources, () => renewal.certificates);
+  const metrics = lazyMetrics(serving, probeOf(serving, disk), sources, () => renewal.certificates);
   const endTicks = startTicks(
     { node, serving, monitor, listeners, trace, every, metrics, logger },
     () => isStopping,
@@ -184,12 +183,10 @@ async function checkStart(config: Config, logger: Logger): Promise<void> {
 const peersOf = (transport: Transport): ClusterTransport | undefined =>
   transport instanceof ClusterTransport ? transport : undefined;
 
-/** Reads the statistics of the node's current replica. */
+/** Reads the statistics of the node's current replica. A scrape that meets a re-sync ends like any other request. */
 const probeOf =
-  (node: Node, disk: Awaited<ReturnType<typeof openData>>["disk"]) => (): NodeProbe => {
-    assert(node.live !== undefined, "Metrics need an open log");
-    return new NodeProbe(node.live.broker, disk.kind, disk.syncLatencyUs);
-  };
+  (serving: Serving, disk: Awaited<ReturnType<typeof openData>>["disk"]) => (): NodeProbe =>
+    new NodeProbe(serving.broker, disk.kind, disk.syncLatencyUs);
 
 /** Starts the listeners, and tells the service manager (systemd) that the node has started. */
 async function listen(

@@ -4,7 +4,7 @@ import { InvariantError } from "../../base/lib/assert.ts";
 import { DamagedRecords, DiskFailure, LogReplaced, MissingOffsets } from "../../base/lib/fatal.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { Overtaken } from "../serving/mod.ts";
+import { Overtaken, resultOf } from "../serving/mod.ts";
 import type { RouteServices } from "./services.ts";
 
 /**
@@ -73,9 +73,9 @@ export async function confirmedRefusal(
   services: RouteServices,
   refusal: Refusal,
 ): Promise<Refusal> {
-  const gate = services.writeGate();
-  if (gate?.code === "not_ready") return gate;
-  const confirmed = await services.broker.readBarrier(services.config.writeTimeoutMs);
+  const confirmed = await resultOf(() =>
+    services.broker.readBarrier(services.config.writeTimeoutMs),
+  );
   if (!confirmed.ok) return confirmed.error;
   return services.writeGate() ?? refusal;
 }

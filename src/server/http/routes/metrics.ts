@@ -1,6 +1,7 @@
 // The routes that Prometheus scrapes.
 
 import { encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { failed } from "../failures.ts";
 import { guarded } from "../guarded.ts";
 import { ChunkedReply } from "../reply/chunked-reply.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
@@ -9,7 +10,11 @@ import type { HttpServices, MetricsKind } from "../services.ts";
 const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** Streams a scrape, which has a line for each group: so it holds one part at a time, and that counts as an unread reply. */
-function scrape(services: HttpServices, { grant }: Call, kinds: MetricsKind[]): Promise<Outcome> {
+function scrape(
+  services: HttpServices,
+  { doc, grant }: Call,
+  kinds: MetricsKind[],
+): Promise<Outcome> {
   const reply = new ChunkedReply(services, grant.scope, CONTENT_TYPE, false);
   const send = async (): Promise<void> => {
     for (const kind of kinds)
@@ -17,7 +22,7 @@ function scrape(services: HttpServices, { grant }: Call, kinds: MetricsKind[]): 
         if (part !== "" && !(await reply.send(encodeText(part)))) return;
     await reply.end(new Uint8Array());
   };
-  send().catch((error: unknown) => reply.reject(error));
+  send().catch((error: unknown) => reply.fail(failed(services, doc.path, error)));
   return reply.outcome;
 }
 

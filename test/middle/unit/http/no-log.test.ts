@@ -39,3 +39,16 @@ test.each(["0", "1"])(
     expect(served.sort()).toEqual(SERVED);
   },
 );
+
+test("a scrape that loses the log before its first part is refused", async () => {
+  await using node = await startHttpNode();
+  const { broker } = node;
+  broker.queues.statuses = () => {
+    node.serving.liveBroker = undefined;
+    return node.serving.broker.queues.statuses();
+  };
+
+  const reply = await fetch(`${node.url}/metrics`, { headers: { authorization: "Bearer dev" } });
+
+  expect([reply.status, (await reply.json()).error]).toEqual([503, "not_ready"]);
+});

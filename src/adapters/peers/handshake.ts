@@ -18,7 +18,7 @@ import type { ClusterKey, SessionKeys, Side } from "./keys.ts";
 /** Versions of the peer protocol that this build supports. */
 export const VERSIONS: VersionRange = { minimum: 1, maximum: 1 };
 
-/** The oldest release that this one talks to: the previous minor release, but none before 0.9.0. */
+/** The oldest release that this one talks to: the previous minor release. */
 export const OLDEST_PEER = "0.9.0";
 
 /** Why a peer is refused as too old, and what to do. */

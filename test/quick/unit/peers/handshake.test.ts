@@ -112,11 +112,10 @@ test.each([
   expect(dialler.receive(word, body)).toMatchObject(isTooOld ? expected : { kind: "reply" });
 });
 
-test("the oldest peer is the previous minor release, and none before 0.9.0", () => {
+test("the oldest peer is the previous minor release", () => {
   const [major, minor] = version.split(".");
   const earlier = RELEASES.findLast((one) => !one.version.startsWith(`${major}.${minor}.`));
-  const first = earlier.version.replace(/\d+$/, "0");
-  expect(OLDEST_PEER).toBe(["0.9.0", first].sort(Bun.semver.order)[1]);
+  expect(OLDEST_PEER).toBe(earlier.version.replace(/\d+$/, "0"));
 });
 
 const range = (minimum: number, maximum: number) => ({ versions: { minimum, maximum } });

@@ -261,6 +261,7 @@ test.each([
   ["select value->>'prise' from orders", /prise/],
   [`select id from orders where (at, id) = (${AT}, 1)`, /would be compared as text/],
   [`select at from orders intersect select ${AT}`, /would be compared as text/],
+  ["select 1 from orders o where exists (from users u where u.nope = o.id)", /has the field nope/],
   ["select user from orders", /has the field user/],
   ["select id, to from orders", /keyword.*double quotes/],
   ["select tags.name from orders", /not a struct/],
@@ -295,6 +296,61 @@ test.each([
     error: "invalid_sql",
     message: expect.stringMatching(message),
   });
+});
+
+await store("fees", [
+  { id: "7", n: 2, fee: "9.50", fees: ["9", "10"], frost: "-1.5", rate: "9.25", code: "a-10" },
+  { id: "10", n: 1, fee: "100.00", frost: "-9.5", rate: "10.5", code: "a-09" },
+]);
+const SUMMER = Array.from({ length: 40 }, (_, i) => ({ at: `2024-10-27T02:${10 + i}:00+02:00` }));
+await store("autumn", [...SUMMER, { at: "2024-10-27T02:05:00+01:00" }]);
+
+test.each([
+  "select max(case when n > 0 then F end) from fees",
+  "select max(if(n > 0, '0', F)) from fees",
+  "select max(coalesce(F, '0')) from fees",
+  "select n, F from fees union all select 0, '1' order by 2",
+  "select 0 as n, '1' as x union all select n, F from fees order by x",
+  "select * from (select n, F from fees) order by 2",
+  "select * exclude (n) from (select n, F as x from fees) order by all",
+  "with a as (select coalesce(F, '0') as x from fees) select max(x) from a",
+  "with a(x) as (select F from fees) select max(x) from a",
+  "select max(x) from (select F from fees) as a(x)",
+  "with a as (select F as x from fees), b as (select x as y from a) select max(y) from b",
+  "select n, any_value(F) as x from fees group by n order by x",
+  "select n from fees a order by (select F from fees where n = 1)",
+])("%s is refused, since it would order numbers as text", async (statement) => {
+  for (const field of ["fee", "value->>'fee'"])
+    expect((await sql(statement.replace("F", field))).message).toContain("ordered as text");
+});
+
+test.each([
+  "select max(x) from fees, unnest(fees) as u(x)",
+  "select min(frost) from fees",
+  "select min(rate) from fees",
+  "select max(value->>'at') from autumn",
+])("%s is refused too", async (statement) => {
+  expect((await sql(statement)).message).toContain("ordered as text");
+});
+
+test.each([
+  ["with c as (select id, n from fees) select * from c order by 2 limit 1", [["10", 1]]],
+  ["select max(case when fee = '9.50' then n end) from fees", [[2]]],
+  ["select min(code) from fees", [["a-09"]]],
+  [
+    "select (select max(n) from fees) = '2.4', (select fee from fees where n = 2) = 10",
+    [[false, false]],
+  ],
+  [
+    "select id from orders where day between '2024-05-01 10:00' and (select max(day) from orders)",
+    [[2]],
+  ],
+  [
+    "select n from fees a group by n having sum(n) between 2 and (select max(b.n) from fees b where b.n <= a.n)",
+    [[2]],
+  ],
+])("%s gives %j", async (statement, rows) => {
+  expect(await sql(statement)).toMatchObject({ rows });
 });
 
 test("a subquery that looks a field up does not read all pairs", async () => {

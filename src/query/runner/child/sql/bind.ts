@@ -69,17 +69,22 @@ export function bind(
       outcome = retyped(missing, outcome, attempt) ?? raise(explained(outcome, views));
       continue;
     }
-    const next = candidatesFor(name, tables).find(
+    const candidates = candidatesFor(name, tables);
+    const next = candidates.find(
       (one) =>
         lacks(one.table, one.name, keys) &&
         !missing.some((had) => had.table === one.table && had.name === one.name),
     );
     const roots = tables.map(({ stage }) => stage.root);
     if (next === undefined) {
-      const isField = tables.length > 0 && !keys.has(folded(name));
+      const qualified = candidates.find(
+        (one) => one.name !== folded(name) && isUnknown(one.table, one.name),
+      );
+      const field = qualified?.name ?? name;
+      const isField = tables.length > 0 && !keys.has(folded(field));
       throw isField
-        ? absent(name, roots, `$.${written(name)}`)
-        : invalid(`No table of this select has the column ${name}`);
+        ? absent(field, roots, `$.${written(field)}`)
+        : invalid(`No table of this select has the column ${field}`);
     }
     missing.push(next);
     outcome = attempt();
@@ -101,8 +106,9 @@ function raise(error: Error): never {
   throw error;
 }
 
-const hasKey = ({ stage }: TableLoader, name: string): boolean =>
-  stage.root.members.keys().some((key) => folded(key) === folded(name));
+const isUnknown = ({ stage }: TableLoader, name: string): boolean =>
+  !stage.root.members.keys().some((key) => folded(key) === folded(name)) &&
+  !Object.hasOwn(BUILT_IN, folded(name).replace(/^_/, ""));
 
 /** Whether a table gets nulls for a name. @param keys The fields of all tables. */
 const lacks = (table: TableLoader, name: string, keys: ReadonlySet<string>): boolean =>
@@ -110,8 +116,7 @@ const lacks = (table: TableLoader, name: string, keys: ReadonlySet<string>): boo
     ({ steps: [first = ""], isDirect }) =>
       folded(first) === folded(name) && (isDirect || !keys.has(folded(name))),
   ) &&
-  !hasKey(table, name) &&
-  !Object.hasOwn(BUILT_IN, folded(name).replace(/^_/, "")) &&
+  isUnknown(table, name) &&
   mayLack(table, table.stage.root, name);
 
 /** In a subquery, DuckDB would take the field of a table further out for one that its own table happens to lack. */

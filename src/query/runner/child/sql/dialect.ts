@@ -1,7 +1,8 @@
 // Adapts a syntax tree to our functions, and refuses the forms to which DuckDB gives a wrong answer without an error.
 
 import { LocalTimes } from "./local-times.ts";
-import { comparedBy, isSorted, READS_JSON, roleOf } from "./roles.ts";
+import { orderedIn, sortedIn } from "./order.ts";
+import { comparedBy, READS_JSON } from "./roles.ts";
 import {
   argumentsOf,
   callOf,
@@ -23,6 +24,7 @@ const DAYS_OR_MORE = /^(?:day|week|month|quarter|year)s?$/i;
 /** Throws `Refused`. @param fields The names of all loaded fields, in lower case. */
 export function checkTraps(statement: Node, fields: ReadonlySet<string>): void {
   const locals = new LocalTimes(statement, fields);
+  const sorted = sortedIn(statement);
   const items = new Set<string>();
   walk(statement, ({ alias, function: call }) => {
     if (functionOf(call).startsWith("json_"))
@@ -33,7 +35,7 @@ export function checkTraps(statement: Node, fields: ReadonlySet<string>): void {
       node.syntax_type === "SINGLE_ARROW" ||
       functionOf(node) === "json_extract" ||
       items.has(folded(node.column_names?.join(".") ?? ""));
-    if (isJson && (isSorted(node, around.at(-1)) || /^!?~~/.test(functionOf(around.at(-1)))))
+    if (isJson && (sorted.has(node) || /^!?~~/.test(functionOf(around.at(-1)))))
       throw invalid(
         "JSON would be sorted or matched as text, with its quotes: cast it to a number, or read its string with ->>'$'",
       );
@@ -100,12 +102,13 @@ export function adapt(statement: Node): void {
 
 /** Makes a `->>` without a type fail at a number if it is ordered, or looks like a typed one: its author expects a number. */
 export function guardArrows(statement: Node): void {
+  const ordered = orderedIn(statement);
   walk(statement, (node, around) => {
     const [value, path] = argumentsOf(node);
     const isValue = folded(value?.column_names?.at(-1) ?? "") === "value";
     if (
       functionOf(node) === "->>" &&
-      (isValue || roleOf(node, around) === "order") &&
+      (isValue || ordered.has(node)) &&
       path?.literal &&
       !isConversion(around.at(-1)) &&
       !path.literal.text?.includes("*")
@@ -133,16 +136,33 @@ export function widenComparisons(statement: Node): void {
     const widening = WIDENINGS.find(({ kind, constant }) =>
       operands.some((operand) => constant.test(literalOf(operand, kind) ?? "")),
     );
-    // A copy of a subquery would be run too.
-    if (
-      widening === undefined ||
-      value === undefined ||
-      contains(node, (part) => part.class === "SUBQUERY")
-    )
-      continue;
-    const widened = structuredClone(node);
-    const other = comparedBy(widened)[operands.indexOf(value)] as Node;
-    replace(other, callOf(widening.cast, other));
-    replace(node, callOf("if", callOf(widening.test, value), widened, node));
+    if (widening === undefined || value === undefined) continue;
+    const widen = (): void => {
+      const widened = structuredClone(node);
+      const other = comparedBy(widened)[operands.indexOf(value)] as Node;
+      replace(other, callOf(widening.cast, other));
+      replace(node, callOf("if", callOf(widening.test, value), widened, node));
+    };
+    if (contains(node, (part) => part.class === "SUBQUERY")) withOperandsOnce(node, widen);
+    else widen();
   }
+}
+
+/** Lets `rewrite` copy the operands of a comparison, which a lambda then gets once. DuckDB would run each copy of a subquery. */
+function withOperandsOnce(node: Node, rewrite: () => void): void {
+  const operands = comparedBy(node).filter((operand) => operand.class !== "CONSTANT");
+  const rows = callOf("list_value", callOf("row", ...operands));
+  const row = { class: "COLUMN_REF", type: "COLUMN_REF", column_names: ["operands"] };
+  for (const [i, operand] of operands.entries())
+    replace(operand, callOf("struct_extract_at", row, constant("INTEGER", `${i + 1}`)));
+  rewrite();
+  const lambda = {
+    class: "LAMBDA",
+    type: "LAMBDA",
+    syntax_type: "LAMBDA_KEYWORD",
+    lhs: row,
+    expr: { ...node, alias: "" },
+  };
+  const results = callOf("list_transform", rows, lambda);
+  replace(node, callOf("list_extract", results, constant("INTEGER", "1")));
 }

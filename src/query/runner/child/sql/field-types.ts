@@ -198,15 +198,16 @@ export class FieldTypes {
 }
 
 /** Refuses to sort strings as text if most of them are quantities or times, which would come out in the wrong order. */
-export function checkOrder({ samples, stringBytes }: Shape, spelled: string): void {
+export function checkOrder({ samples, isAligned }: Shape, spelled: string): void {
   const numbers = samples.filter((text) => /\d/.test(text) && toNumber(text) !== undefined);
   const times = samples.filter(
     (text) => !numbers.includes(text) && (toTime(text, "dmy") ?? toTime(text, "mdy")),
   );
-  const offsets = new Set(times.map((text) => /[+-]\d\d:?\d\d$/.exec(text)?.[0]));
-  const isAligned =
-    stringBytes > 0 && offsets.size <= 1 && times.every((text) => /^\d{4}/.test(text));
-  if (isAligned || 2 * (numbers.length + times.length) <= samples.length) return;
+  const isInOrder =
+    isAligned &&
+    numbers.every((text) => !/[-(]|\de[+\d]/i.test(text)) &&
+    times.every((text) => /^\d{4}/.test(text));
+  if (isInOrder || 2 * (numbers.length + times.length) <= samples.length) return;
   const [what, example, form] =
     numbers.length > times.length
       ? ["numbers", numbers[0], `to_number(${spelled})`]

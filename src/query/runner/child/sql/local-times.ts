@@ -1,6 +1,6 @@
 // `date_trunc` with a zone gives the local time without its zone, so DuckDB would compare it as UTC. This finds such comparisons.
 
-import { isDefined, sourcesIn } from "./needs.ts";
+import { isDefined } from "./needs.ts";
 import { comparedBy } from "./roles.ts";
 import {
   argumentsOf,
@@ -10,6 +10,7 @@ import {
   invalid,
   literalOf,
   type Node,
+  sourcesIn,
   walk,
 } from "./tree.ts";
 

@@ -1,8 +1,18 @@
 // Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
 // each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
 
-import { isResult, isSorted, type Role, roleOf } from "./roles.ts";
-import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
+import { orderedIn, sortedIn } from "./order.ts";
+import { isResult, type Role, roleOf } from "./roles.ts";
+import {
+  argumentsOf,
+  folded,
+  functionOf,
+  invalid,
+  literalOf,
+  type Node,
+  sourcesIn,
+  walk,
+} from "./tree.ts";
 
 const TABLES_MAX = 16;
 
@@ -27,7 +37,7 @@ export interface Arrow {
   readonly value: Node;
   readonly path: Path;
   readonly isCast: boolean;
-  isSorted: boolean;
+  readonly isSorted: boolean;
 }
 
 /** What a statement needs of one topic. */
@@ -46,23 +56,10 @@ export interface Needs {
 
 /** Finds the topics of a statement, in the order of their first use. */
 export function needsOf(statement: Node): readonly Needs[] {
-  const reader = new NameReader();
+  const reader = new NameReader(statement);
   walk(statement, (node, around) => reader.takeRelation(node, around));
   walk(statement, (node, around) => reader.takeName(node, around));
   const topics = [...reader.topics.values()];
-  for (const topic of topics) {
-    // A field is also ordered if its alias is.
-    const ordered = new Set(
-      topic.uses.filter(({ role }) => role === "order").map(({ steps }) => folded(steps.join())),
-    );
-    const aliased = topic.uses.filter(({ node }) => node.alias && ordered.has(folded(node.alias)));
-    topic.uses.push(...aliased.map((use) => ({ ...use, role: "order" as const })));
-    const sorted = topic.uses.filter(({ node, parent }) => isSorted(node, parent));
-    for (const arrow of topic.arrows)
-      arrow.isSorted ||= sorted.some(
-        ({ steps }) => folded(steps.join()) === folded(arrow.node.alias || "?"),
-      );
-  }
   if (topics.length > TABLES_MAX) throw invalid(`Statement reads more than ${TABLES_MAX} tables`);
   if (topics.length === 1) for (const topic of topics) topic.rowsMax = rowsPeekedBy(statement);
   return topics;
@@ -76,6 +73,13 @@ class NameReader {
   readonly #taken = new Set<Node>();
   /** Whether the statement gives the name `value` to a column of its own. */
   #definesValue = false;
+  readonly #ordered: ReadonlySet<Node>;
+  readonly #sorted: ReadonlySet<Node>;
+
+  constructor(statement: Node) {
+    this.#ordered = orderedIn(statement);
+    this.#sorted = sortedIn(statement);
+  }
 
   takeRelation(node: Node, around: readonly Node[]): void {
     const defined = node.class ? [node.alias ?? ""] : (node.column_name_alias ?? []);
@@ -151,7 +155,7 @@ class NameReader {
       topic.uses.push({
         node,
         steps,
-        role,
+        role: this.#ordered.has(node) ? "order" : role,
         parent: around.at(-1),
         isDirect,
         mayBeOuter: !isQualified && isInExpression && own.length === 1,
@@ -194,7 +198,7 @@ class NameReader {
       value,
       path: steps.flat() as Path,
       isCast,
-      isSorted: isSorted(node, around.at(-1)),
+      isSorted: this.#sorted.has(node),
     };
     for (const topic of topics.length > 0 ? topics : this.topics.values()) topic.arrows.push(arrow);
     for (const part of [...parts, value]) this.#taken.add(part);
@@ -222,13 +226,6 @@ function scopesOf(around: readonly Node[]): readonly (readonly Node[])[] {
   if (select === undefined) return [];
   const isInner = around.slice(0, at).some(({ subquery }) => subquery);
   return [sourcesIn(select.from_table), ...(isInner ? scopesOf(around.slice(0, at)) : [])];
-}
-
-/** The tables, subqueries and table functions that a `from` joins. */
-export function sourcesIn(from: (Node & { source?: Node }) | undefined): readonly Node[] {
-  if (from?.type === "JOIN") return [...sourcesIn(from.left), ...sourcesIn(from.right)];
-  if (from?.type === "PIVOT") return sourcesIn(from.source);
-  return from === undefined || from.type === "EMPTY" ? [] : [from];
 }
 
 /** Whether a `with` defines a name where it is used. A definition sees only the earlier ones, and itself if it is recursive. */

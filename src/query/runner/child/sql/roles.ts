@@ -1,6 +1,6 @@
 // What a statement does with a value, as far as that decides which type the value needs.
 
-import { argumentsOf, folded, functionOf, isConversion, literalOf, type Node } from "./tree.ts";
+import { argumentsOf, folded, functionOf, isConversion, type Node } from "./tree.ts";
 
 /** `json`: read as JSON. `cast`: converted. `count`: only counted or tested for null. `order`: sorted or compared by size. `shown`: a column of the result, under its own name. */
 export type Role = "json" | "cast" | "count" | "order" | "shown" | "other";
@@ -9,7 +9,7 @@ export type Role = "json" | "cast" | "count" | "order" | "shown" | "other";
 export const READS_JSON =
   /^(?:->>|json_(?:each|tree|type|keys|exists|contains|value|structure|array_length|extract\w*))$/;
 
-/** Undefined: the node is a name that stands for an alias of the select list. @param around The nodes around it, the nearest last. */
+/** Any role but `order`, which only the whole statement shows. Undefined: the node is a name that stands for an alias of the select list. @param around The nodes around it, the nearest last. */
 export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
   const [parent, modifier, select] = [around.at(-1), around.at(-2), around.at(-3)];
   const isItem = (item: Node): boolean =>
@@ -27,11 +27,6 @@ export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
   if (isJson || isArrow || /^json$/i.test(parent?.type_expr?.type_name ?? "")) return "json";
   if (isConversion(parent)) return "cast";
   if (/^OPERATOR_IS_(?:NOT_)?NULL$/.test(parent?.type ?? "") || name === "count") return "count";
-  const isPassedOn = parent?.type === "OPERATOR_COALESCE" || /^(?:ifnull|nullif|trim)$/.test(name);
-  if (parent !== undefined && isPassedOn)
-    return roleOf(parent, around.slice(0, -1)) === "order" ? "order" : "other";
-  const isBySize = /^COMPARE_(?:LESS|GREATER|BETWEEN)/.test(parent?.type ?? "");
-  if (isBySize || isSorted(node, parent)) return "order";
   return isResult(node, around) && !node.alias ? "shown" : "other";
 }
 
@@ -39,26 +34,6 @@ export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
 export const isResult = (node: Node, around: readonly Node[]): boolean =>
   around.at(-1)?.select_list?.includes(node) === true &&
   around.slice(0, -1).every((outer, i) => outer.children?.includes(around[i + 1] as Node));
-
-/** Whether an expression is sorted, or the least or the greatest of its values is chosen. */
-export function isSorted(node: Node, parent: Node | undefined): boolean {
-  const name = functionOf(parent);
-  const isExtreme = /^(?:min|max|least|greatest|median|quantile\w*)$/.test(name);
-  const isKey =
-    /^(?:arg_?(?:min|max)|(?:min|max)_by)$/.test(name) && argumentsOf(parent ?? {})[1] === node;
-  return parent?.null_order !== undefined || isExtreme || isKey || isSortedItem(node, parent);
-}
-
-/** Whether `order by` names an item of a select list, by its alias or its number. */
-function isSortedItem(item: Node, select: Node | undefined): boolean {
-  const number = (select?.select_list?.indexOf(item) ?? -1) + 1;
-  const orders = select?.modifiers?.flatMap((one) => (one as Node["order_bys"])?.orders ?? []);
-  const isIt = ({ expression: by }: Node): boolean =>
-    by?.class === "STAR" ||
-    literalOf(by, "INTEGER") === `${number}` ||
-    folded(by?.column_names?.join() ?? "?") === folded(item.alias ?? "");
-  return number > 0 && (orders?.some(isIt) ?? false);
-}
 
 /** The operands of a comparison, also of `in` and `between`; none for any other node. */
 export function comparedBy(node: Node | undefined): readonly Node[] {

@@ -39,6 +39,7 @@ const [MINUS, DOT, ZERO, NINE] = [45, 46, 48, 57];
 
 const TIME =
   /^(?!0000)\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{1,9})?)?(?:Z|[+-][01]\d(?::?[0-5]\d)?)?)?$/;
+const OFFSET = /(?<=:\d\d(?:\.\d+)? ?)(?:[+-]|\\u002b)[\d:]+$/i;
 /** If each is escaped. */
 const TIME_CHARS_MAX = 6 * 35;
 const DATE_CHARS = 10;
@@ -81,8 +82,8 @@ export class Shape {
   /** The JSON of the first value of each kind, and of the first strings. */
   readonly examples: string[] = [];
   readonly samples: string[] = [];
-  /** The size of all strings; -1 if they differ. */
-  stringBytes = 0;
+  /** Whether all strings differ only in digits, and not in those of a time's offset. */
+  isAligned = true;
   readonly members = new Map<string, Member>();
   /** All items of lists, and those at single indexes. */
   item: Shape | undefined;
@@ -94,6 +95,9 @@ export class Shape {
   readonly #depth: number;
   readonly #start: Pick<Member, "next"> = { next: undefined };
   #shown = 0;
+  /** The first string, and where the offset of its time begins, or it ends. */
+  #pattern: Buffer | undefined;
+  #offsetAt = 0;
 
   constructor(interest: Interest, isWhole: boolean, key = "", depth = 0) {
     this.key = key;
@@ -191,7 +195,7 @@ export class Shape {
   #kindOfString(bytes: Buffer, start: number, end: number): number {
     const size = end - start;
     if (size === 0) return KIND.empty;
-    this.stringBytes = this.stringBytes === 0 || this.stringBytes === size ? size : -1;
+    this.isAligned &&= size <= TIME_CHARS_MAX && this.#fitsPattern(bytes, start, size);
     if (this.samples.length < SAMPLES_MAX) this.samples.push(excerptOf(bytes, start, end));
     if ((this.kinds & KIND.text) !== 0 || size > TIME_CHARS_MAX) return KIND.text;
     const written = bytes.toString("latin1", start, end);
@@ -203,6 +207,18 @@ export class Shape {
     this.isFar ||= text < "1678" || text > "2262";
     if (text.length === DATE_CHARS) return KIND.date;
     return size > 26 && /\.\d{7}/.test(text) ? KIND.nanos : KIND.time;
+  }
+
+  #fitsPattern(bytes: Buffer, start: number, size: number): boolean {
+    if (this.#pattern === undefined) {
+      this.#pattern = Buffer.from(bytes.subarray(start, start + size));
+      this.#offsetAt = OFFSET.exec(this.#pattern.toString("latin1"))?.index ?? size;
+    }
+    for (let i = 0; i < size; i++) {
+      const [own, first] = [bytes[start + i] as number, this.#pattern[i] as number];
+      if (own !== first && !(i < this.#offsetAt && isDigit(own) && isDigit(first))) return false;
+    }
+    return size === this.#pattern.length;
   }
 
   #kindOfNumber(bytes: Buffer, start: number, end: number): number {
@@ -229,6 +245,8 @@ export class Shape {
     return kind;
   }
 }
+
+const isDigit = (byte: number): boolean => byte >= ZERO && byte <= NINE;
 
 /** The significant digits of a number. */
 const digitsOf = (text: string): string => text.replace(/e.*|\D/gi, "").replace(/^0+|0+$/g, "");

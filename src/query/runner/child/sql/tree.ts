@@ -24,6 +24,8 @@ export interface Node {
   lhs?: Node;
   expr?: Node | null;
   expression?: Node;
+  case_checks?: { then_expr: Node }[];
+  else_expr?: Node;
   syntax_type?: string;
   type_expr?: { type_name: string };
   order_bys?: { type: string; orders: Node[] };
@@ -42,9 +44,12 @@ export interface Node {
   limit?: Node | null;
   limit_type?: string;
   offset?: Node | null;
+  relation_name?: string;
+  exclude_list?: string[];
   replace_list?: unknown[];
   rename_list?: unknown[];
   cte_map?: { map: { key: string; value: Node }[] };
+  query_node?: Node;
   cte_name?: string;
   aliases?: string[];
   table_name?: string;
@@ -86,6 +91,13 @@ export function replace(node: Node, other: Node): void {
   const { alias = "" } = node;
   for (const key of Object.keys(node)) delete node[key as keyof Node];
   Object.assign(node, other, { alias });
+}
+
+/** The tables, subqueries and table functions that a `from` joins. */
+export function sourcesIn(from: (Node & { source?: Node }) | undefined): readonly Node[] {
+  if (from?.type === "JOIN") return [...sourcesIn(from.left), ...sourcesIn(from.right)];
+  if (from?.type === "PIVOT") return sourcesIn(from.source);
+  return from === undefined || from.type === "EMPTY" ? [] : [from];
 }
 
 /** The operands of a function or an operator. */

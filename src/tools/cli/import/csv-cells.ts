@@ -151,8 +151,8 @@ function isData(cell: string, column: number, header: Cells, sample: readonly Ce
 export function headerOf(sample: readonly Cells[]): Cells | undefined {
   const width = usualOf(sample.map(widthOf)).value;
   const isTitle = (row: Cells): boolean => {
-    if (row.cells.length > 2 && row.cells.filter(isFilled).length === 1 && row === sample[0])
-      return true;
+    const isLone = row.cells.length > 2 && row.cells.filter(isFilled).length === 1;
+    if (isLone && width > 1 && row === sample[0]) return true;
     const used = widthOf(row);
     return used < width && (used === 1 || used * 2 <= width);
   };
@@ -163,9 +163,11 @@ export function headerOf(sample: readonly Cells[]): Cells | undefined {
   const [header, lower] = [sample[first], at > first ? sample[at] : undefined];
   if (header === undefined) return undefined;
   const value = header.cells.find((cell, column) => isData(cell, column, header, sample));
+  const likely = new Set(lower === undefined ? [sample[0] ?? header, header] : [lower]);
+  const options = [...likely].map(({ line }) => `--header-line ${line}`).join(" or ");
   if (value !== undefined)
     throw new BadInput(
-      `has ${shown(value)} as the name of a column: give the line of the names, like --header-line ${(lower ?? header).line}, or the names with --columns`,
+      `has ${shown(value)} as the name of a column: give the line of the names, like ${options}, or the names with --columns`,
       header.line,
     );
   const doubt = ({ line }: Cells, sign: string): BadInput =>

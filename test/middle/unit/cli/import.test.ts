@@ -134,6 +134,13 @@ test.each<[string, Buffer]>([
   expect((await preview(file, "--encoding", encoding)).rows).toEqual([{ city: "Łódź" }]);
 });
 
+test("one column with empty cells behind it has its name in the first row", async () => {
+  const { rows } = await preview("sku;;\r\n1001;;\r\n1002;;\r\n");
+
+  expect(rows).toEqual([{ sku: 1001 }, { sku: 1002 }]);
+  expect(await refusalOf(",,total\na,b,1\nc,d,2\n")).toContain("--header-line 1 or");
+});
+
 test("--number keeps all digits, and refuses a cell that is no number or may be two", async () => {
   const number = (cell: string) => preview(`k;v\na;1\na;${cell}\n`, "--number", "v");
 

@@ -223,7 +223,7 @@ class Target {
       throw unavailable(
         this.#url,
         this.#act,
-        `${obstacle}. Delete the topic, or restore it under another name with --as`,
+        `${obstacle}. Restore it under another name with --as, or delete the topic`,
       );
     await this.#ask("/broker/topics", { name: this.#topic, ...shape });
     this.#partitions = endsOf(await show()).map((next) => new TargetPartition(next));

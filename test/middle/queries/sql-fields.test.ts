@@ -262,6 +262,7 @@ test.each([
   [`select id from orders where (at, id) = (${AT}, 1)`, /would be compared as text/],
   [`select at from orders intersect select ${AT}`, /would be compared as text/],
   ["select 1 from orders o where exists (from users u where u.nope = o.id)", /has the field nope/],
+  ["select strftime(at, '%S.%nZ') from orders", /garbles what follows %n/],
   ["select user from orders", /has the field user/],
   ["select id, to from orders", /keyword.*double quotes/],
   ["select tags.name from orders", /not a struct/],

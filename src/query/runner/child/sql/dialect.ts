@@ -57,6 +57,11 @@ export function checkTraps(statement: Node, fields: ReadonlySet<string>): void {
         throw invalid(
           `Here '${item.literal?.text}' would be compared as text: cast it to timestamptz, date or varchar`,
         );
+    const formats = functionOf(node) === "strftime" ? argumentsOf(node) : [];
+    if (formats.some((one) => /(?<!%)(?:%%)*%n./s.test(literalOf(one, "STRING") ?? "")))
+      throw invalid(
+        "strftime garbles what follows %n: end the format there, and add the rest with ||",
+      );
     if (functionOf(node) === "current_setting") throw invalid("Statement cannot read settings");
     locals.check(node);
   });

@@ -122,7 +122,7 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     file: NODE_REST,
     test: "a bad record does not stop the others",
-    lines: ["An unknown field or a time in seconds in one record refuses a whole batch"],
+    lines: ["An unknown field or a wrong `not_before_ms` in one record refuses a whole batch"],
     edited: "test/suites/http/record-batches.ts",
     edits: [['[{ value: "x", delay: 5 }, "invalid_parameter"],', ""]],
   },

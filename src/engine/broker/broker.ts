@@ -150,24 +150,19 @@ export class Broker {
     this.controls = new Controls(replica, limits);
     this.topicChanges = new TopicChanges(replica, this.controls, limits, shares);
     this.wantedTopics = new WantedTopics(replica, this.topicChanges);
-    const [controls, rules] = [this.controls, this.producer.rules];
+    const { controls, keyValues, producer, sequences } = this;
+    const { rules } = producer;
     const common = { replica, groupCommits, members, rules, shares };
     const queues = new Queues({ ...common, controls, records, topics: this.topicChanges }, tuning);
     this.queues = queues;
     this.hooks = new HookReceiver(replica, rules, shares, tuning);
-    const keyValues = this.keyValues;
     const schedules = new Schedules(replica, shares, limits.scheduleBytesMax, tuning);
     this.schedules = schedules;
     this.firings = new Firings(replica, schedules, rules, queues.firingRetries, tuning);
     this.transactions = new Transactions({ ...common, keyValues, queues, schedules, keyShares });
-    this.retentionPass = new RetentionPass({ replica, controls, rocket, queues, records }, tuning);
-    this.deletions = new Deletions({
-      replica,
-      controls,
-      rocket,
-      retentionPass: this.retentionPass,
-    });
-    const [producer, sequences] = [this.producer, this.sequences];
+    const retentionPass = new RetentionPass({ replica, controls, rocket, queues, records }, tuning);
+    this.retentionPass = retentionPass;
+    this.deletions = new Deletions({ replica, controls, rocket, retentionPass });
     const deps = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
     this.kafkaTransactions = new KafkaTransactions({ ...deps, shares }, tuning);
     this.transactionViews = new TransactionViews(replica.state, shares, tuning);

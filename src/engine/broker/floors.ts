@@ -1,7 +1,7 @@
 // Makes the commands that raise the start offset of a partition. They also mark where the records end that retention deletes,
 // because afterwards nobody can tell whether a deleted offset was a record or a hole.
 
-import { DamagedRecords } from "../../base/lib/fatal.ts";
+import { DiskFailure } from "../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
 import type { ControlCommand } from "../../base/model/command-codec.ts";
@@ -44,8 +44,8 @@ export function floorCommands(
 /**
  * The offset after a partition's last record below `end`; its start offset if there is none. The state knows the aborted ranges on
  * the disks and at the records bound of the packs, and a repair's holes are such ranges. So whole packs expire without the bucket.
- * Only a read shows the other holes in packs and those of compaction. A damaged place counts as a record. Fails if the bucket does
- * not answer.
+ * Only a read shows the other holes in packs and those of compaction. A place that cannot be read counts as a record, which
+ * makes the offset a guess. Fails if the bucket does not answer.
  */
 export async function recordsEndOf(
   term: Term,
@@ -54,7 +54,7 @@ export async function recordsEndOf(
   topic: Topic,
   partition: number,
   end: number,
-): Promise<Result<number, Refusal>> {
+): Promise<Result<{ readonly offset: number; readonly isGuess: boolean }, Refusal>> {
   const bound = state.recordsBoundOf(topic, partition, end);
   const isKnown = !topic.settings.mayHaveHoles && bound !== undefined;
   const hasRecord = async (first: number, to: number): Promise<boolean> => {
@@ -81,8 +81,9 @@ export async function recordsEndOf(
       if (await term.after(hasRecord(probe, high))) low = probe + 1;
       else high = probe;
   } catch (error) {
-    if (!(error instanceof DamagedRecords)) throw error;
+    if (!(error instanceof DiskFailure)) throw error;
     if (error instanceof ColdFailure && error.nextOffset === undefined) return fail(error.refusal);
+    return succeed({ offset: high, isGuess: true });
   }
-  return succeed(high);
+  return succeed({ offset: high, isGuess: false });
 }

@@ -108,7 +108,7 @@ export class PackedRetention {
       const end = await term.after(
         recordsEndOf(term, state, this.#records, topic, partition, search.offset),
       );
-      const raised = end.ok ? await term.after(this.#raise(job, search, end.value)) : end;
+      const raised = end.ok ? await term.after(this.#raise(job, search, end.value.offset)) : end;
       if (!raised.ok) return raised;
     }
     return DONE;
@@ -125,7 +125,11 @@ export class PackedRetention {
       recordsEndOf(term, state, this.#records, topic, partition, nextOffset),
     );
     if (!end.ok) return end;
-    const commands = [packedUpTo(topic.id, partition, { ...packed, recordsBound: end.value })];
+    // A missing pack can be put back.
+    if (end.value.isGuess) return DONE;
+    const commands = [
+      packedUpTo(topic.id, partition, { ...packed, recordsBound: end.value.offset }),
+    ];
     return this.#controls.submit(() =>
       // Another pack may have been stored during the read, or the topic deleted.
       state.packedEndOf(topic.id, partition)?.nextOffset === nextOffset

@@ -416,7 +416,7 @@ export class RetentionPass {
           : await term.after(
               recordsEndOf(term, state, this.#records, topic, partition, search.offset),
             );
-      if (end.ok) ends.push([floor, end.value]);
+      if (end.ok) ends.push([floor, end.value?.offset]);
     }
     return ends;
   }

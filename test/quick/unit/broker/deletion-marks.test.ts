@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { FEATURE } from "../../../../src/base/model/features.ts";
 import { rangeRemoved } from "../../../../src/base/model/transaction-commands.ts";
+import { FileError } from "../../../../src/engine/log/disk.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";
@@ -182,6 +183,36 @@ test("old packs whose end is unread wait for the bucket", () => {
   runFor(node, 120_000);
 
   expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo: 2 });
+});
+
+test.each([
+  { isPutBack: true, expiredTo: 2 },
+  { isPutBack: false, expiredTo: 6 },
+])("an old pack counts as records only while it is missing: %j", ({ isPutBack, expiredTo }) => {
+  const { node, topic, store } = upgraded(withOldPacks());
+  const packs = [...store.objects].filter(([key]) => key.includes("pack"));
+  expect(packs).not.toEqual([]);
+  for (const [key] of packs) store.objects.delete(key);
+  retainFor(node, 3_600_000);
+  for (const [key, bytes] of isPutBack ? packs : []) store.objects.set(key, bytes);
+
+  retainFor(node, 1000);
+  runFor(node, 120_000);
+
+  expect(stateOf(node, topic)).toMatchObject({ start: 6, expiredTo });
+});
+
+test("a file that cannot be opened counts as records, and expires", () => {
+  const node = SimNode.ready(simDisk());
+  const settings = new Map([["cleanup.policy", "compact,delete"]]);
+  node.good(node.broker.createTopic({ name: "t", partitions: 1, settings }));
+  const topic = node.broker.topic("t")!.id;
+  write(node, topic, "a", "b");
+  node.broker.records.read = () => Promise.reject(new FileError("not_found", "Cannot open 1.log"));
+
+  expire(node);
+
+  expect(stateOf(node, topic)).toMatchObject({ start: 2, expiredTo: 2 });
 });
 
 test("the end of old packs is read before they are due, and stays known after a restart", () => {

@@ -29,8 +29,8 @@ const ASK_AGAIN_MS = 250;
 export interface Choice extends Access {
   /** Whether no node is ready, and the first one is alive without a leader. It has only what it got before. */
   readonly isStale: boolean;
-  /** Whether no node is ready, and an election may change that. */
-  readonly lacksLeader: boolean;
+  /** Whether no node is ready, and an election or the replay after it may change that. */
+  readonly mayGetReady: boolean;
 }
 
 /** Puts the first node that is ready in front, or else the first one that still answers local reads. */
@@ -45,10 +45,10 @@ export async function preferReady(access: Access): Promise<Choice> {
   // The command's own request reports why a node does not answer.
   const asked = urls.map((url) => ({ url, reply: ask(url).catch(() => null) }));
   let [ready, leaderless]: (URL | undefined)[] = [];
-  let lacksLeader = false;
+  let mayGetReady = false;
   for (const { url, reply } of asked) {
     const said = await reply;
-    lacksLeader ||= said?.reason === "no_leader";
+    mayGetReady ||= said?.reason === "no_leader" || said?.reason === "replaying";
     if (said?.stale === true) leaderless ??= url;
     if (said?.ready !== true) continue;
     ready = url;
@@ -61,15 +61,15 @@ export async function preferReady(access: Access): Promise<Choice> {
     ...access,
     urls: [first, ...others],
     isStale: first === leaderless,
-    lacksLeader: lacksLeader && ready === undefined,
+    mayGetReady: mayGetReady && ready === undefined,
   };
 }
 
-/** Like `preferReady`, but waits for an election. */
+/** Like `preferReady`, but waits for an election, and for the replay after it. */
 export async function awaitReady(access: Access): Promise<Choice> {
   for (const endMs = performance.now() + ELECTION_MS_MAX; ; await Bun.sleep(ASK_AGAIN_MS)) {
     const choice = await preferReady(access);
-    if (!choice.lacksLeader || performance.now() >= endMs) return choice;
+    if (!choice.mayGetReady || performance.now() >= endMs) return choice;
   }
 }
 

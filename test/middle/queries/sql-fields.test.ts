@@ -319,6 +319,9 @@ test.each([
   "select max(x) from (select F from fees) as a(x)",
   "with a as (select F as x from fees), b as (select x as y from a) select max(y) from b",
   "select n, any_value(F) as x from fees group by n order by x",
+  "select 1 as n union all by name select F as x from fees order by x",
+  "select list_max(list(F)) from fees",
+  "select n from fees order by replace(F, ',', '')",
   "select n from fees a order by (select F from fees where n = 1)",
 ])("%s is refused, since it would order numbers as text", async (statement) => {
   for (const field of ["fee", "value->>'fee'"])
@@ -327,6 +330,8 @@ test.each([
 
 test.each([
   "select max(x) from fees, unnest(fees) as u(x)",
+  "select n from fees where '50' > all (select fee from fees)",
+  "with fees as (select * from fees) select max(fee) from fees",
   "select min(frost) from fees",
   "select min(rate) from fees",
   "select max(value->>'at') from autumn",
@@ -337,6 +342,12 @@ test.each([
 test.each([
   ["with c as (select id, n from fees) select * from c order by 2 limit 1", [["10", 1]]],
   ["select max(case when fee = '9.50' then n end) from fees", [[2]]],
+  ["select f.id from fees f join orders o on o.id = f.n order by o.id", [["10"], ["7"]]],
+  [
+    "with c as (select fee from fees) select sum(to_number(fee)) as fee from c order by fee",
+    [[109.5]],
+  ],
+  ["with c as (select to_number(fee) as fee from fees) select max(fee) from c", [[100]]],
   ["select min(code) from fees", [["a-09"]]],
   [
     "select (select max(n) from fees) = '2.4', (select fee from fees where n = 2) = 10",

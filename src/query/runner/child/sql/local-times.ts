@@ -1,7 +1,7 @@
 // `date_trunc` with a zone gives the local time without its zone, so DuckDB would compare it as UTC. This finds such comparisons.
 
-import { isDefined } from "./needs.ts";
 import { comparedBy } from "./roles.ts";
+import { isDefined, sourcesIn } from "./scopes.ts";
 import {
   argumentsOf,
   contains,
@@ -10,7 +10,6 @@ import {
   invalid,
   literalOf,
   type Node,
-  sourcesIn,
   walk,
 } from "./tree.ts";
 

@@ -3,16 +3,8 @@
 
 import { orderedIn, sortedIn } from "./order.ts";
 import { isResult, type Role, roleOf } from "./roles.ts";
-import {
-  argumentsOf,
-  folded,
-  functionOf,
-  invalid,
-  literalOf,
-  type Node,
-  sourcesIn,
-  walk,
-} from "./tree.ts";
+import { isDefined, named, scopesOf, sourcesIn } from "./scopes.ts";
+import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
 
 const TABLES_MAX = 16;
 
@@ -207,35 +199,6 @@ class NameReader {
   #topicsIn(from: Node | undefined): readonly Needs[] {
     return sourcesIn(from).flatMap((source) => this.#topicAt.get(source) ?? []);
   }
-}
-
-/** The source that a name stands for in the nearest scope that has one. */
-const named = (name: string, scopes: readonly (readonly Node[])[]): readonly Node[] | undefined =>
-  scopes
-    .map((sources) =>
-      sources.filter(
-        (one) => folded(one.alias || (one.table_name ?? functionOf(one.function))) === folded(name),
-      ),
-    )
-    .find(({ length }) => length > 0);
-
-/** The sources of the select around a node, and of those further out whose columns it can see. */
-function scopesOf(around: readonly Node[]): readonly (readonly Node[])[] {
-  const at = around.findLastIndex((outer) => outer.from_table || outer.setop_type);
-  const select = around[at];
-  if (select === undefined) return [];
-  const isInner = around.slice(0, at).some(({ subquery }) => subquery);
-  return [sourcesIn(select.from_table), ...(isInner ? scopesOf(around.slice(0, at)) : [])];
-}
-
-/** Whether a `with` defines a name where it is used. A definition sees only the earlier ones, and itself if it is recursive. */
-export function isDefined(name: string, around: readonly Node[]): boolean {
-  return around.some((outer, i) => {
-    const definitions = outer.cte_map?.map ?? [];
-    const own = definitions.findIndex(({ value }) => Object.values(value).includes(around[i + 1]));
-    const seen = own < 0 ? definitions : definitions.slice(0, own);
-    return folded(outer.cte_name ?? "") === name || seen.some(({ key }) => folded(key) === name);
-  });
 }
 
 const PATH_STEP = /\.(?:"((?:[^"\\]|\\.)*)"|([^.[\]"*]+))|\[(?:#(?=-))?(-?\d+)\]/gy;

@@ -32,6 +32,7 @@ export interface Node {
   null_order?: string;
   subquery?: { node: Node };
   subquery_type?: string;
+  comparison_type?: string;
   select_list?: Node[];
   from_table?: Node;
   where_clause?: Node | null;
@@ -91,13 +92,6 @@ export function replace(node: Node, other: Node): void {
   const { alias = "" } = node;
   for (const key of Object.keys(node)) delete node[key as keyof Node];
   Object.assign(node, other, { alias });
-}
-
-/** The tables, subqueries and table functions that a `from` joins. */
-export function sourcesIn(from: (Node & { source?: Node }) | undefined): readonly Node[] {
-  if (from?.type === "JOIN") return [...sourcesIn(from.left), ...sourcesIn(from.right)];
-  if (from?.type === "PIVOT") return sourcesIn(from.source);
-  return from === undefined || from.type === "EMPTY" ? [] : [from];
 }
 
 /** The operands of a function or an operator. */

@@ -166,16 +166,14 @@ test("the numbers of visitors, crash tests, topics and requests are limited, and
   const refused = await late.call("/api/visit");
   expect(refused).toMatchObject({ status: 503, body: { error: "sandbox_full" } });
   expect(refused.headers.get("retry-after")).toBe("5");
-  // Spawning a process returns before /proc contains its command line.
-  await waitUntil(
-    "each visitor has a node",
-    () => processesOf(sandbox.scratch).length >= VISITORS_MAX,
-  );
-  expect(processesOf(sandbox.scratch)).toHaveLength(VISITORS_MAX);
+  // A process has no command line in /proc while it is spawned, or starts over.
+  const nodesAre = (count: number) =>
+    waitUntil(`${count} nodes run`, () => processesOf(sandbox.scratch).length === count);
+  await nodesAre(VISITORS_MAX);
 
   const [first, second, ...rest] = guests as [Guest, Guest, ...Guest[]];
   for (const guest of rest) expect((await guest.call("/api/leave")).status).toBe(200);
-  expect(processesOf(sandbox.scratch)).toHaveLength(2);
+  await nodesAre(2);
   expect(readdirSync(sandbox.scratch)).toHaveLength(2);
   await first.enter();
   expect((await late.call("/api/visit")).status).toBe(200);

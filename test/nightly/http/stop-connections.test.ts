@@ -49,7 +49,6 @@ test.each([
     tls: UNCHECKED,
   });
   const silent = [await open("", false), await open(""), await open("GET /health HT")];
-  const writer = await open(`POST /broker/topics/t/produce ${HEAD}Content-Length: 2\r\n\r\na`);
   // Two clients that read nothing of their replies until the others are done.
   const page = "/broker/consume/t/g/0?offset=0&max_bytes=16000000";
   const reader = await open(`GET ${page}&limit=150 ${HEAD}\r\n`);
@@ -58,9 +57,14 @@ test.each([
   await Promise.all([once(reader, "readable"), once(stream, "response")]);
   // The kernel hands a connection without data to the server only after a second or more.
   await Bun.sleep(2500);
+  // A stop waits for this body, which is not yet slow. The node's `100 Continue` shows that it has the request.
+  const writer = await open(
+    `POST /broker/topics/t/produce ${HEAD}Expect: 100-continue\r\nContent-Length: 2\r\n\r\na`,
+  );
+  await once(writer, "readable");
 
   const exit = node.kill("SIGTERM");
-  await Bun.sleep(500);
+  await Bun.sleep(300);
   writer.write("b");
 
   expect(await textOf(writer)).toContain('"ok":true');

@@ -18,6 +18,13 @@ const MAY_FAIL: ReadonlySet<string> = new Set([
 /** Errors whose message may quote stored records, and therefore data from other requests. */
 const SHOWS_STORED: ReadonlySet<string> = new Set(["undecodable_record"]);
 
+/** OTLP prescribes a `Status` for its errors. Its message begins with our code. */
+function asOurs(fields: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  if (typeof fields["code"] !== "number") return fields;
+  const [, error, message] = /^(\w+): (.*)/s.exec(String(fields["message"])) ?? [];
+  return { ok: false, error, message, docs: "" };
+}
+
 /** Counts the replies to fuzzed requests by HTTP status, and collects the faults found in them. */
 export class FuzzOracle {
   readonly faults: string[] = [];
@@ -59,7 +66,7 @@ export class FuzzOracle {
     }
     // Replies of `/ready` have their own format, not the common format of errors.
     if (fields["ready"] === false) return;
-    const { ok, error, message, docs } = fields;
+    const { ok, error, message, docs } = asOurs(fields);
     this.#count(`${status} ${String(error)}`);
     if (ok !== false || typeof message !== "string" || message === "" || typeof docs !== "string")
       complain("not the form of errors");

@@ -201,14 +201,19 @@ const CASES: Record<string, (scene: Scene) => Promise<void>> = {
 
   async "--max-tasks and --max-memory replace a child between tasks"(scene) {
     for (const name of ["quick", "quick", "quick", "grow", "quick", "quick"])
-      await scene.tasks.send(name, { tag: "all" });
+      await scene.tasks.send(name, { tag: name });
 
     const worker = scene.start("--processes 1 --max-tasks 3 --max-memory 180MiB --until-empty");
 
     expect(await worker.exited()).toBe(0);
-    const pids = scene.notes("begun").map(({ pid }) => pid);
-    expect(pids.map((pid) => pids.indexOf(pid))).toEqual([0, 0, 0, 3, 4, 4]);
-    expect([scene.attempts("all"), await scene.count("all")]).toEqual([Array(6).fill(1), 6]);
+    const byChild = [...Map.groupBy(scene.notes("begun"), ({ pid }) => pid).values()];
+    // A task that finds its child gone is given back, and the next one can overtake it.
+    expect(byChild.map((notes) => notes.map(({ tag }) => tag).join()).join(" | ")).toBeOneOf([
+      "quick,quick,quick | grow | quick,quick",
+      "quick,quick,quick | quick,grow | quick",
+    ]);
+    expect([scene.attempts("quick"), scene.attempts("grow")]).toEqual([Array(5).fill(1), [1]]);
+    expect([await scene.count("quick"), await scene.count("grow")]).toEqual([5, 1]);
     expect(scene.notes("shutdown")).toHaveLength(4);
   },
 

@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { buildClient } from "../../../packaging/client.ts";
 import { Ayder } from "../../../src/client/mod.ts";
 import { npmPackages, pythonPackages } from "../../support/clients/outbox-installs.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
@@ -53,7 +54,8 @@ describe.if(hasPostgres())("the outbox", () => {
     if (npm === "") return;
     symlinkSync(join(npm, "node_modules"), join(cwd, "node_modules"));
     cpSync(join(PROGRAMS, "outbox-packages.mts"), join(cwd, "main.mts"));
-    await Bun.write(join(cwd, "ayder.ts"), `export * from "${ROOT}/src/client/mod.ts";`);
+    await buildClient(join(cwd, "client"));
+    await Bun.write(join(cwd, "ayder.ts"), 'export * from "./client/node.js";');
     await Bun.write(
       join(cwd, "schema.prisma"),
       'generator client {\nprovider = "prisma-client"\noutput = "prisma"\n}\ndatasource db {\nprovider = "postgresql"\n}\n',

@@ -2,6 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { gzipSync, zstdCompressSync } from "node:zlib";
+import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { putRecord, recordSize } from "../../src/base/model/record.ts";
 import { SIGNERS } from "../../test/support/hooks.ts";
 import { createTopics, range, type Subject, send } from "../growth/subject.ts";
@@ -134,6 +135,31 @@ function writes(): Record<string, Largest[]> {
   };
 }
 
+function telemetry(): Record<string, Largest[]> {
+  const text = "x".repeat(200);
+  const many = <T>(item: T): T[] => range(50_000, () => item);
+  const to = (signal: string, body: string | Uint8Array, type = "json"): Largest => ({
+    path: `/broker/topics/sink/ingest/v1/${signal}`,
+    body,
+    headers: { "content-type": `application/${type}` },
+  });
+  const field = (number: number, content: Uint8Array): Uint8Array =>
+    new BinaryWriter().tag(number, WireType.LengthDelimited).bytes(content).finish();
+  const record = field(2, field(5, field(1, Buffer.from(text))));
+  const logRecords = many({ body: { stringValue: text } });
+  const spans = many({ traceId: noise(32), spanId: noise(16), name: text });
+  const metrics = [{ name: text, gauge: { dataPoints: many({ asDouble: 1 }) } }];
+  return {
+    ingestLogs: [
+      to("logs", json({ resourceLogs: [{ scopeLogs: [{ logRecords }] }] })),
+      to("logs", field(1, field(2, Buffer.concat(many(record)))), "x-protobuf"),
+    ],
+    ingestTraces: [to("traces", json({ resourceSpans: [{ scopeSpans: [{ spans }] }] }))],
+    // Each record repeats its metric, so this small body becomes a large one.
+    ingestMetrics: [to("metrics", json({ resourceMetrics: [{ scopeMetrics: [{ metrics }] }] }))],
+  };
+}
+
 function queries(): Record<string, Largest[]> {
   const source = { topic: "big", limit: 32 };
   const filter = range(9, () => ({ field: "n", op: "in", value: range(10_000, (i) => i) }));
@@ -231,5 +257,5 @@ export async function largestRequests(): Promise<Record<string, readonly Largest
     ]),
     ["receiveHook", [{ path: "/hooks/plain", body: event, headers: await SIGNERS.plain(event) }]],
   ];
-  return { ...Object.fromEntries(entries), ...writes(), ...queries() };
+  return { ...Object.fromEntries(entries), ...writes(), ...telemetry(), ...queries() };
 }

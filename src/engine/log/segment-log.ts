@@ -501,6 +501,11 @@ export class SegmentLog {
     this.#maintenance.scrubber.suspect(names);
   }
 
+  /** Whether a file that was named to `scrubFiles` still awaits its result. */
+  get hasSuspectFiles(): boolean {
+    return this.#maintenance.scrubber.hasSuspects;
+  }
+
   /** Whether a damaged segment may be repaired now. */
   mayRepair(damaged: LiveSegment): boolean {
     return this.segments.all().includes(damaged) && this.#maintenance.mayReplace(damaged);

@@ -15,6 +15,7 @@ export class Scrubber {
   #isBusy = false;
   /** Names of the files that are verified before any other. */
   readonly #suspects = new Set<string>();
+  #isVerifyingSuspect = false;
   readonly #segments: SegmentSet;
   readonly #clusterId: string;
   readonly #jobs: DiskJobs;
@@ -62,9 +63,21 @@ export class Scrubber {
       if (this.#isBusy || this.#jobs.isEnding) return;
       this.#suspects.delete(name);
       const segment = this.#segments.all().find((live) => nameOf(live) === name);
-      if (name === this.#baseName) this.#verify(undefined);
-      else if (segment?.isDerived === true && !segment.isDamaged) this.#verify(segment);
+      if (name === this.#baseName) this.#verifySuspect(undefined);
+      else if (segment?.isDerived === true && !segment.isDamaged) this.#verifySuspect(segment);
     }
+  }
+
+  /** Whether a file that was named to `suspect` still awaits its result. */
+  get hasSuspects(): boolean {
+    return this.#isVerifyingSuspect || this.#suspects.size > 0;
+  }
+
+  #verifySuspect(segment: LiveSegment | undefined): void {
+    this.#isVerifyingSuspect = true;
+    this.#verify(segment, () => {
+      this.#isVerifyingSuspect = false;
+    });
   }
 
   get #baseName(): string | undefined {
@@ -73,7 +86,7 @@ export class Scrubber {
   }
 
   /** Verifies a segment or archive, or else the full state snapshot. */
-  #verify(segment: LiveSegment | undefined, then: () => void = () => undefined): void {
+  #verify(segment: LiveSegment | undefined, then: () => void): void {
     const name = segment === undefined ? this.#baseName : nameOf(segment);
     if (name === undefined) {
       then();

@@ -126,7 +126,8 @@ export class FileSender {
       known.offeredMs = now;
       return known.offer;
     }
-    // A rejected file that has proved to be damaged would be rejected again, so wait for its repair.
+    // A rejected file that is damaged would be rejected again, so wait for its verification, and then for its repair.
+    if (this.#options.log.hasSuspectFiles) return undefined;
     const segments = this.#options.log.segments.all();
     if (segments.some((file) => file.isDamaged && this.#rejected.includes(file.sequence)))
       return undefined;

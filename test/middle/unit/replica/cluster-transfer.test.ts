@@ -423,7 +423,7 @@ test("an unanswered offer whose index is compacted is replaced by a new one", ()
 
 /** A sender of a leader's files, whose clock and commit index the test sets. */
 function withSender() {
-  const { leader } = withLate();
+  const { cluster, leader } = withLate();
   const { log, tuning } = leader.replica.consensus;
   const index = log.offer()?.index ?? 0;
   const given = { nowMs: 0, committedIndex: index };
@@ -439,7 +439,7 @@ function withSender() {
     sendFragment: () => true,
   });
   const offer = (entryBytes = Number.POSITIVE_INFINITY) => sender.offer("late", 1, entryBytes);
-  return { sender, tuning, index, given, offer, log };
+  return { cluster, sender, tuning, index, given, offer, log };
 }
 
 test("files are offered only when their last entry is committed", () => {
@@ -475,3 +475,17 @@ test("after a failed transfer, files are soon offered again only if the follower
   expect(offer(2 ** 30)).toBeUndefined();
   expect(offer()?.index).toBe(index);
 });
+
+test.each(["log", "base"])(
+  "no offer follows a rejected %s file before its verification",
+  (kind) => {
+    const { cluster, sender, tuning, index, given, offer } = withSender();
+    const rejected = filesOf(offer()).find((file) => file.kind === kind).name;
+    sender.ended("late", { kind: "filesEnded", index, isInstalled: false, rejected });
+    given.nowMs = tuning.offerAgainMs;
+
+    expect(offer()).toBeUndefined();
+    cluster.settle();
+    expect(offer()?.index).toBe(index);
+  },
+);

@@ -71,7 +71,7 @@ async function usePages(url) {
   await visit(browser, `${url}/#/topics`, { ignoreHTTPSErrors: true }, async (page) => {
     await page.getByRole("link", { name: "orders" }).first().waitFor();
     await page.getByRole("link", { name: "Docs" }).click();
-    await page.getByRole("link", { name: "Reverse proxies" }).first().click();
+    await page.getByRole("link", { name: "Deployment" }).first().click();
     await page.getByRole("button", { name: "Copy" }).first().waitFor();
     await page.getByRole("link", { name: "API", exact: true }).click();
     await page.getByText("Check whether the node is ready").click();

@@ -26,14 +26,14 @@ export const LISTENER_PLANTED = {
   /** A redrive misses that its topic is deleted, and reads no letters again and again. */
   endless_redrive: {
     violation: /redrive.* gets (nothing but a timeout|no answer)|A loop spins/,
-    hint: 114,
+    hint: 129,
     features: QUEUES,
     plant: plantEndlessRedrive,
   },
   /** A transaction logs one settlement for each time that it names a lease, and the second stops the node that applies it. */
   lease_settled_twice: {
     violation: /must be settled under only one lease/,
-    hint: 59,
+    hint: 76,
     features: QUEUES,
     plant: plantRepeatedSettlement,
   },

@@ -13,6 +13,7 @@ import { Outbox } from "../../../src/adapters/peers/outbox.ts";
 import { ByteWriter, viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { aloneAs } from "../../../src/base/model/cluster.ts";
 import { CommandCursor, putCommand } from "../../../src/base/model/command-codec.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { CHAIN_START } from "../../../src/engine/log/format/segment.ts";
 import { decodeMessage, encodeMessage, type RaftMessage } from "../../../src/engine/raft/mod.ts";
 import {
@@ -72,7 +73,7 @@ const TALKS = [
     5,
   ),
   encodeControl({ kind: "empty", nodes: "a b", isBootstrap: true }, 5),
-  encodeControl({ kind: "wantPiece", index: 4, file: 1, position: 0 }, 5),
+  encodeControl({ kind: "wantPiece", index: 4, list: 7, file: 1, position: 0 }, 5),
   encodeControl({ kind: "outlook", level: 5, bytes: 9, index: 1 }, 5),
   encodeControl({ kind: "listPiece", index: 4, list: 7, position: 0, length: 9, text: "{" }, 5),
   encodeControl(
@@ -94,7 +95,7 @@ const helloOf = (nodeId: string) => ({
   incarnation: nodeId.padEnd(32, "0"),
   clusterId: "",
   httpUrl: `http://${nodeId}`,
-  featureLevel: 1,
+  featureLevel: FEATURE_LEVEL,
 });
 
 const input = (nodeId: string): HandshakeInput => ({

@@ -5,7 +5,7 @@ import type { Files, ReadableFiles } from "../disk.ts";
 import { corrupt, unusable } from "./damage.ts";
 import { FORMAT_VERSION } from "./files.ts";
 import { encodeChecked, type HardState, MANIFEST_FILE } from "./metadata.ts";
-import type { ChainEnd } from "./segment.ts";
+import type { ChainEnd, SegmentHeader } from "./segment.ts";
 import { readChecked } from "./small-files.ts";
 
 /** The manifest's description of a segment that takes no more writes. */
@@ -78,6 +78,11 @@ export interface Manifest {
    * one. Empty in manifests of versions without this field.
    */
   readonly open: readonly number[];
+  /**
+   * The salts of those files, by sequence number. They tell a file from its namesake on another disk of the cluster, whose
+   * entries another leader may have replaced. Earlier releases leave them out.
+   */
+  readonly salts?: Readonly<Record<number, number>>;
   readonly base: BaseFile | null;
   /** Sequence numbers of files that are incomplete or no longer needed. Recovery deletes them. */
   readonly incoming: readonly number[];
@@ -119,6 +124,15 @@ export const EMPTY_MANIFEST: Manifest = {
   incoming: [],
   damage: null,
 };
+
+/** An unsealed segment file. */
+export type OpenSegment = Pick<SegmentHeader, "sequence" | "salt">;
+
+/** The fields of a manifest that list these segments as open. */
+export const listedAsOpen = (files: readonly OpenSegment[]): Pick<Manifest, "open" | "salts"> => ({
+  open: files.map(({ sequence }) => sequence),
+  salts: Object.fromEntries(files.map(({ sequence, salt }) => [sequence, salt])),
+});
 
 /** Returns the index, term, checksum and time of a sealed segment's last log entry. */
 export const endOf = (segment: SealedSegment): ChainEnd => ({

@@ -19,12 +19,16 @@ export interface UnsealedSegments {
   readonly foreign: string[];
 }
 
-/** Whether a header is that of the segment with this number, in this cluster if one is given. */
+/** Whether a header is that of a manifest's segment with this number, in this cluster if one is given. */
 export const isHeaderOf = (
   header: SegmentHeader,
   sequence: number,
+  { salts }: Manifest,
   clusterId = header.clusterId,
-): boolean => header.sequence === sequence && header.clusterId === clusterId;
+): boolean =>
+  header.sequence === sequence &&
+  header.clusterId === clusterId &&
+  header.salt === (salts?.[sequence] ?? header.salt);
 
 /** Classifies the unsealed segment files by their headers, as open, empty or foreign. Throws `FatalError` if a header is damaged. */
 export function findUnsealed(
@@ -45,7 +49,8 @@ export function findUnsealed(
       if (!isZeroFrom(files, name, 0, files.size(name) ?? 0))
         throw corrupt(`Cannot read ${name}: ${header}`);
       found.empty.push(name);
-    } else if (isHeaderOf(header, sequence, clusterId)) found.open.push({ ...header, name });
+    } else if (isHeaderOf(header, sequence, manifest, clusterId))
+      found.open.push({ ...header, name });
     else found.foreign.push(name);
   }
   return found;
@@ -64,11 +69,11 @@ export function checkSizes(files: Files, open: UnsealedSegments["open"]): void {
  */
 export const missingFiles = (
   files: ReadableFiles,
-  { open, openFrom }: Manifest,
+  manifest: Manifest,
   clusterId?: string,
 ): readonly string[] =>
-  open
-    .filter((sequence) => sequence >= openFrom)
+  manifest.open
+    .filter((sequence) => sequence >= manifest.openFrom)
     .flatMap((sequence) => {
       const name = fileName(sequence, "log");
       const size = files.size(name);
@@ -77,6 +82,6 @@ export const missingFiles = (
       const isLost =
         typeof header === "string"
           ? isZeroFrom(files, name, 0, size)
-          : !isHeaderOf(header, sequence, clusterId);
+          : !isHeaderOf(header, sequence, manifest, clusterId);
       return isLost ? `the content of ${name}` : [];
     });

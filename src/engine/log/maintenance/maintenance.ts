@@ -22,7 +22,12 @@ import type { Disk, FileError, Files } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName, SORTED_FORMAT } from "../format/files.ts";
-import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
+import {
+  type ArchiveFile,
+  inLogOrder,
+  type Manifest,
+  type OpenSegment,
+} from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
 import type { SegmentHeader } from "../format/segment.ts";
 import { LogHolds } from "../holds.ts";
@@ -469,15 +474,14 @@ export class Maintenance {
     if (this.#deriving === segment) this.#deriving = undefined;
   }
 
-  /** Sequence numbers of the segment files that a manifest does not list as sealed. */
-  #openFiles({ segments, incoming }: Manifest): readonly number[] {
+  /** The segment files that a manifest does not list as sealed. */
+  #openFiles({ segments, incoming }: Manifest): readonly OpenSegment[] {
     const known = new Set([...segments.map(({ sequence }) => sequence), ...incoming]);
     const live = this.#segments
       .all()
-      .filter(({ kind, sequence }) => kind === "log" && !known.has(sequence))
-      .map(({ sequence }) => sequence);
+      .filter(({ kind, sequence }) => kind === "log" && !known.has(sequence));
     const { prepared } = this.spare;
-    return prepared === undefined ? live : [...live, prepared.sequence];
+    return prepared === undefined ? live : [...live, prepared];
   }
 
   /** The change that lists `sealed` in the manifest, in place of `old`. */

@@ -3,7 +3,12 @@
 import { assert } from "../../../base/lib/assert.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { writeFailed } from "../format/damage.ts";
-import { encodeManifest, type Manifest } from "../format/manifest.ts";
+import {
+  encodeManifest,
+  listedAsOpen,
+  type Manifest,
+  type OpenSegment,
+} from "../format/manifest.ts";
 import { MANIFEST_FILE } from "../format/metadata.ts";
 import type { DiskJobs } from "./disk-jobs.ts";
 import type { DiskSpace } from "./space.ts";
@@ -23,14 +28,14 @@ export class ManifestOwner {
   #writes = 0;
   readonly #jobs: DiskJobs;
   readonly #space: DiskSpace;
-  readonly #findOpen: (manifest: Manifest) => readonly number[];
+  readonly #findOpen: (manifest: Manifest) => readonly OpenSegment[];
 
   /** @param findOpen Returns the unsealed segment files that the manifest must list as `open`. */
   constructor(
     recovered: { readonly manifest: Manifest; readonly nextSequence: number },
     jobs: DiskJobs,
     space: DiskSpace,
-    findOpen: (manifest: Manifest) => readonly number[],
+    findOpen: (manifest: Manifest) => readonly OpenSegment[],
   ) {
     this.#current = recovered.manifest;
     this.#nextSequence = recovered.nextSequence;
@@ -75,7 +80,7 @@ export class ManifestOwner {
   /** Writes the manifest, and calls `then` when it is durable. On a full disk that may be much later, but the calls keep their order. */
   save(then: () => void): void {
     const nextSequence = this.#nextSequence;
-    this.note((newest) => ({ nextSequence, open: this.#findOpen(newest) }));
+    this.note((newest) => ({ nextSequence, ...listedAsOpen(this.#findOpen(newest)) }));
     const bytes = encodeManifest(this.#current);
     this.#writes += 1;
     this.#jobs.run({ kind: "replace_file", name: MANIFEST_FILE, bytes }, (error) => {

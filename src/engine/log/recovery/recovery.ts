@@ -30,6 +30,7 @@ import { readSummary } from "../format/index-file.ts";
 import {
   encodeManifest,
   knownDurable,
+  listedAsOpen,
   type Manifest,
   readManifest,
   type SealedSegment,
@@ -593,12 +594,12 @@ class Recovery {
       active = freshSegment(header, this.#previous);
     }
     const listed = new Set(this.#manifest.segments.map(({ sequence }) => sequence));
-    const unlisted = [...sealed, active]
-      .filter(({ kind, sequence }) => kind === "log" && !listed.has(sequence))
-      .map(({ sequence }) => sequence);
-    if (spare !== undefined) unlisted.push(spare.sequence);
-    if (unlisted.join() !== this.#manifest.open.join())
-      this.#saveManifest({ nextSequence, open: unlisted });
+    const unlisted = [...sealed, active].filter(
+      ({ kind, sequence }) => kind === "log" && !listed.has(sequence),
+    );
+    const listing = listedAsOpen(spare === undefined ? unlisted : [...unlisted, spare]);
+    if (listing.open.join() !== this.#manifest.open.join())
+      this.#saveManifest({ nextSequence, ...listing });
     const compacted = this.#compacted;
     return {
       meta: this.#meta,

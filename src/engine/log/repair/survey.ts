@@ -253,7 +253,8 @@ export class Survey {
   #refuseReplaced(sequence: number): void {
     const name = fileName(sequence, "log");
     const header = this.#files.size(name) ? headerOf(this.#readable, name) : undefined;
-    if (header && !isHeaderOf(header, sequence, this.#metadata.meta.clusterId))
+    const { manifest, meta } = this.#metadata;
+    if (header && !isHeaderOf(header, sequence, manifest, meta.clusterId))
       throw cannotRepair(
         `${name} has the header of another segment. Put the right file back, or move this one away and repair again`,
       );

@@ -41,6 +41,23 @@ test("another segment in the place of a listed one stops the start, which moves 
   expect(disk.files.list()).toContain("000000000001.log");
 });
 
+test("a member does not take the segment of another disk of its cluster for its own", () => {
+  const cluster = SimCluster.ready();
+  const topic = cluster.topic("t");
+  cluster.produce(topic, "kept");
+  cluster.settle();
+  const [member, other] = cluster.followers();
+  member.kill();
+  member.disk.files.putBack("000000000001.log", other.disk.files);
+  expect(inspectLog(member.disk.files).problems.join()).toContain("content of 000000000001.log");
+
+  member.start();
+  cluster.until(() => member.replica?.isReady === true);
+
+  expect(member.hasSaid("log_damaged")).toBe(true);
+  expect(member.texts(topic)).toEqual(["kept"]);
+});
+
 test("a trial start names a member's segment that is cut off, although its peers could refill it", () => {
   const cluster = SimCluster.ready();
   cluster.produce(cluster.topic("t"), new Uint8Array(10_000));

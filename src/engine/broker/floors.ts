@@ -6,8 +6,9 @@ import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
 import type { ControlCommand } from "../../base/model/command-codec.ts";
 import { deletionMarksSet } from "../../base/model/deletion-marks.ts";
-import type { Refusal } from "../../base/model/errors.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { FEATURE } from "../../base/model/features.ts";
+import { FileError } from "../log/mod.ts";
 import type { Term } from "../replica/mod.ts";
 import { recordCountOf, type Topic, type TopicsState } from "../topics/mod.ts";
 import { rangeOf } from "./queues/record-range.ts";
@@ -44,8 +45,8 @@ export function floorCommands(
 /**
  * The offset after a partition's last record below `end`; its start offset if there is none. The state knows the aborted ranges on
  * the disks and at the records bound of the packs, and a repair's holes are such ranges. So whole packs expire without the bucket.
- * Only a read shows the other holes in packs and those of compaction. A place that cannot be read counts as a record, which
- * makes the offset a guess. Fails if the bucket does not answer.
+ * Only a read shows the other holes in packs and those of compaction. A damaged or missing place counts as a record, which
+ * makes the offset a guess. Fails for what may pass: a bucket that does not answer, or a lack of file descriptors.
  */
 export async function recordsEndOf(
   term: Term,
@@ -83,6 +84,8 @@ export async function recordsEndOf(
   } catch (error) {
     if (!(error instanceof DiskFailure)) throw error;
     if (error instanceof ColdFailure && error.nextOffset === undefined) return fail(error.refusal);
+    if (error instanceof FileError && error.kind === "io")
+      return fail(refuse("not_ready", error.message));
     return succeed({ offset: high, isGuess: true });
   }
   return succeed({ offset: high, isGuess: false });

@@ -1,6 +1,6 @@
 // The log tells below which offset a reader has lost a record to retention. Offsets without a record are no loss.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { FEATURE } from "../../../../src/base/model/features.ts";
 import { rangeRemoved } from "../../../../src/base/model/transaction-commands.ts";
 import { FileError } from "../../../../src/engine/log/disk.ts";
@@ -213,6 +213,28 @@ test("a file that cannot be opened counts as records, and expires", () => {
   expire(node);
 
   expect(stateOf(node, topic)).toMatchObject({ start: 2, expiredTo: 2 });
+});
+
+test("a file that fails to open for a while is read again, and its holes are no loss", () => {
+  const node = SimNode.ready(simDisk());
+  const settings = new Map([["cleanup.policy", "compact,delete"]]);
+  node.good(node.broker.createTopic({ name: "t", partitions: 1, settings }));
+  const topic = node.broker.topic("t")!.id;
+  write(node, topic, "a", "b");
+  const read = spyOn(node.broker.records, "read").mockImplementation(() =>
+    Promise.reject(new FileError("io", "Cannot open 1.log: EMFILE")),
+  );
+  node.good(node.broker.controls.setRetention({ topic: "t", ttlMs: 1000 }));
+  const runPass = () => {
+    pass(node, 2000);
+    node.broker.retentionPass.start();
+    for (let i = 0; i < 5; i++) node.rest();
+    return stateOf(node, topic);
+  };
+
+  expect(runPass()).toMatchObject({ start: 0 });
+  read.mockRestore();
+  expect(runPass()).toMatchObject({ start: 2 });
 });
 
 test("the end of old packs is read before they are due, and stays known after a restart", () => {

@@ -1,6 +1,7 @@
 // The work queues of a simulated cluster according to the committed log entries: a simple model that checks every lease,
 // settlement, dead letter and redrive. It knows the rules, and nothing of how the leader decides. Each queue gets each record
-// once, and again only for a dead letter of its own or of a deleted queue; a reader by offset sees a second one only after the first was deleted.
+// once, and again only for a dead letter of its own or of a deleted queue; a reader by offset sees a second one only after the first was deleted,
+// or if that is a copy for a deleted queue.
 
 import { viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import {
@@ -326,8 +327,12 @@ export class QueueLedger {
   /** Checks a record that a redrive has appended to a topic. */
   copied(topic: LedgerTopic, copy: Omit<LedgerRecord, "timeMs">): void {
     const job = jobOf(topic.name, copy);
-    const isGone = ({ queue, partition, offset }: Letter): boolean =>
-      queue?.topic !== topic || offset < (topic.partitions[partition]?.floor ?? 0);
+    const isGone = ({ queue, partition, offset }: Letter): boolean => {
+      const { floor = 0, records } = topic.partitions[partition] ?? {};
+      // An heir cannot have a record that is itself a copy for the deleted queue.
+      const isForOther = (records?.[offset]?.copiedFor ?? copy.copiedFor) !== copy.copiedFor;
+      return queue?.topic !== topic || offset < floor || isForOther;
+    };
     const letter = this.#takeLetter(job, copy.copiedFor ?? "", isGone);
     claim(
       letter !== undefined,

@@ -263,6 +263,8 @@ test.each([
   [`select at from orders intersect select ${AT}`, /would be compared as text/],
   ["select 1 from orders o where exists (from users u where u.nope = o.id)", /has the field nope/],
   ["select strftime(at, '%S.%nZ') from orders", /garbles what follows %n/],
+  ["select strftime(at, '%S.%n' || 'Z') from orders", /format as one plain string/],
+  ["select strftime(at, id::varchar) from orders", /format as one plain string/],
   ["select user from orders", /has the field user/],
   ["select id, to from orders", /keyword.*double quotes/],
   ["select tags.name from orders", /not a struct/],
@@ -323,6 +325,12 @@ test.each([
   "select list_max(list(F)) from fees",
   "select n from fees order by replace(F, ',', '')",
   "select n from fees a order by (select F from fees where n = 1)",
+  "with fees as (select F as x from fees) select max(x) from fees",
+  "select max(x) from (with t as (select F as x from fees) from t), (with t as (select 1 as y) from t)",
+  "with c as (select F as y from fees) select max(x) from (select * rename (y as x) from c)",
+  "with c as (select F as y, n from fees) select max(n) from (select * replace (y as n) from c)",
+  "with c as (select {'p': F} as z from fees) select max(z.p) from c",
+  "select max(x) from (values (1, '0'), (2, (select F from fees where n = 1))) v(i, x)",
 ])("%s is refused, since it would order numbers as text", async (statement) => {
   for (const field of ["fee", "value->>'fee'"])
     expect((await sql(statement.replace("F", field))).message).toContain("ordered as text");
@@ -332,6 +340,9 @@ test.each([
   "select max(x) from fees, unnest(fees) as u(x)",
   "select n from fees where '50' > all (select fee from fees)",
   "with fees as (select * from fees) select max(fee) from fees",
+  "with fees as (select n, fee from fees) select max(fee) from fees",
+  "select to_number(fee) as fee, rank() over (order by fee) from fees",
+  "with c as (select fee as x from fees) select 1 from c where exists (from orders where x > '50')",
   "select min(frost) from fees",
   "select min(rate) from fees",
   "select max(value->>'at') from autumn",
@@ -348,6 +359,12 @@ test.each([
     [[109.5]],
   ],
   ["with c as (select to_number(fee) as fee from fees) select max(fee) from c", [[100]]],
+  ["with fees as (select to_number(fee) as fee from fees) select max(fee) from fees", [[100]]],
+  [
+    "select max(fee) from (select * replace (to_number(fee) as fee) from (select fee from fees))",
+    [[100]],
+  ],
+  ["select max(fee) from (select * replace (to_number(fee) as fee) from fees)", [[100]]],
   ["select min(code) from fees", [["a-09"]]],
   [
     "select (select max(n) from fees) = '2.4', (select fee from fees where n = 2) = 10",

@@ -57,14 +57,21 @@ export function checkTraps(statement: Node, fields: ReadonlySet<string>): void {
         throw invalid(
           `Here '${item.literal?.text}' would be compared as text: cast it to timestamptz, date or varchar`,
         );
-    const formats = functionOf(node) === "strftime" ? argumentsOf(node) : [];
-    if (formats.some((one) => /(?<!%)(?:%%)*%n./s.test(literalOf(one, "STRING") ?? "")))
-      throw invalid(
-        "strftime garbles what follows %n: end the format there, and add the rest with ||",
-      );
+    if (functionOf(node) === "strftime") checkFormat(node);
     if (functionOf(node) === "current_setting") throw invalid("Statement cannot read settings");
     locals.check(node);
   });
+}
+
+/** DuckDB writes what follows `%n` over the nanoseconds, and only a plain string shows whether anything does. */
+function checkFormat(call: Node): void {
+  const format = argumentsOf(call)
+    .map((one) => literalOf(one, "STRING"))
+    .find((text) => text?.includes("%"));
+  if (format === undefined)
+    throw invalid("strftime needs its format as one plain string, as in strftime(at, '%Y-%m')");
+  if (/(?<!%)(?:%%)*%n./s.test(format))
+    throw invalid("strftime garbles what follows %n: write strftime(at, '%S.%n') || 'Z'");
 }
 
 /** Rewrites the calls that a macro cannot. */

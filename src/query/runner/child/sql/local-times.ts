@@ -1,7 +1,7 @@
 // `date_trunc` with a zone gives the local time without its zone, so DuckDB would compare it as UTC. This finds such comparisons.
 
 import { comparedBy } from "./roles.ts";
-import { isDefined, sourcesIn } from "./scopes.ts";
+import { definitionOf, sourcesIn } from "./scopes.ts";
 import {
   argumentsOf,
   contains,
@@ -99,7 +99,7 @@ function isOfTopic(
       second === undefined || folded(alias || name) === folded(first),
   );
   const isTopic = ({ table_name: name }: Node): boolean =>
-    name !== undefined && !isDefined(folded(name), around);
+    name !== undefined && !definitionOf(folded(name), around);
   const isLate =
     clause !== undefined &&
     [select?.having, select?.qualify, ...(select?.modifiers ?? [])].includes(clause);

@@ -3,7 +3,7 @@
 
 import { orderedIn, sortedIn } from "./order.ts";
 import { isResult, type Role, roleOf } from "./roles.ts";
-import { isDefined, named, scopesOf, sourcesIn } from "./scopes.ts";
+import { definitionOf, named, scopesOf, sourcesIn } from "./scopes.ts";
 import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
 
 const TABLES_MAX = 16;
@@ -86,7 +86,7 @@ class NameReader {
     const path = node.qualified_name?.path ?? [];
     if (path.length > 1)
       throw invalid(`No such table: ${path.join(".")}. Write a topic name with . in double quotes`);
-    if (isDefined(folded(name), around)) return;
+    if (definitionOf(folded(name), around)) return;
     const fresh = {
       name,
       uses: [],

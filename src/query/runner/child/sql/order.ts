@@ -1,7 +1,7 @@
 // Finds the expressions whose values a statement orders. It begins at each place that orders, and follows the values back through
 // the expressions that hand them on, and through the columns of subqueries, to the fields.
 
-import { named, scopesOf, sourcesIn } from "./scopes.ts";
+import { definitionOf, named, scopesOf, sourcesIn } from "./scopes.ts";
 import { argumentsOf, folded, functionOf, literalOf, type Node, walk } from "./tree.ts";
 
 /** A column of a query, and the expressions that fill it: one for each side of a union. */
@@ -17,7 +17,7 @@ const COLUMNS_MAX = 1000;
 const FIELDS: Column = { name: "*", values: [] };
 
 const HANDS_ON =
-  /^(?:if|ifnull|nullif|[lr]?trim|replace|row|list|list_value|array_agg|unnest|first|last|mode|lag|lead|(?:any|first|last|nth)_value|arg_?m(?:in|ax)|m(?:in|ax)_by)$/;
+  /^(?:if|ifnull|nullif|[lr]?trim|replace|row|struct_pack|list|list_value|array_agg|unnest|first|last|mode|lag|lead|(?:any|first|last|nth)_value|arg_?m(?:in|ax)|m(?:in|ax)_by)$/;
 const BY_SIZE = /^COMPARE_(?:LESS|GREATER|BETWEEN)/;
 
 /** The expressions that are sorted, or of whose values the least or the greatest is chosen. */
@@ -43,7 +43,7 @@ function traced(statement: Node, isStart: typeof isSorted): ReadonlySet<Node> {
   const queries = new Queries();
   const found = new Set<Node>();
   const places = new Map<Node, readonly Node[]>();
-  walk(statement, (node) => queries.takeDefinitions(node));
+  walk(statement, (node, around) => queries.resolveTable(node, around));
   walk(statement, (node, around) => {
     if (isStart(node, around.at(-1))) found.add(node);
     if (node.column_names) places.set(node, [...around]);
@@ -74,6 +74,20 @@ function numberedIn({ modifiers = [] }: Node, columns: readonly Column[]): reado
   );
 }
 
+/** The columns of a `*` after its `replace` and `rename`. */
+function changedBy(star: Node, columns: readonly Column[]): readonly Column[] {
+  const changed = [...columns];
+  for (const { key, value } of star.replace_list ?? []) {
+    // A topic's field is not among the columns.
+    const at = changed.findIndex(({ name }) => name === folded(key));
+    changed[at < 0 ? changed.length : at] = { name: key, values: [value] };
+  }
+  return changed.map(({ name, values }) => ({
+    name: star.rename_list?.find(({ key }) => folded(key.column) === name)?.value ?? name,
+    values,
+  }));
+}
+
 /** The parts of an expression whose value can be its own. */
 function handedOnBy(node: Node): readonly Node[] {
   if (node.class === "CASE")
@@ -86,28 +100,32 @@ function handedOnBy(node: Node): readonly Node[] {
 
 /** Knows the columns of queries and of their sources. */
 class Queries {
-  readonly #definitions = new Map<string, Node>();
+  /** By table: what a `with` defines under its name. Undefined for a topic. */
+  readonly #definitions = new Map<Node, Node | undefined>();
   readonly #columns = new Map<Node, readonly Column[]>();
 
-  takeDefinitions({ cte_map: definitions }: Node): void {
-    for (const { key, value } of definitions?.map ?? []) this.#definitions.set(folded(key), value);
+  resolveTable(node: Node, around: readonly Node[]): void {
+    if (node.table_name) this.#definitions.set(node, definitionOf(folded(node.table_name), around));
   }
 
-  /** The columns that a name can mean in its place. */
+  /** All columns that a name can mean in its place. Only a source that surely has the name hides those further out. */
   meantBy({ column_names: steps = [] }: Node, around: readonly Node[]): readonly Column[] {
     const scopes = scopesOf(around);
     const table = steps.length > 1 ? named(steps[0] ?? "", scopes) : undefined;
-    // A name with further steps leads to a field inside of an object.
-    if (steps.length > (table ? 2 : 1)) return [FIELDS];
-    const name = nameOf(steps);
+    const [first = "", ...further] = table ? steps.slice(1) : steps;
+    const name = folded(first);
     const select = table ? undefined : around.findLast((one) => one.from_table || one.setop_type);
     const own = this.columnsOf(select).filter((column) => column.name === name);
-    if (own.length > 0 && around.at(-3) === select && around.at(-1)?.null_order) return own;
-    const inSources = (table ? [table] : scopes)
-      .map((sources) => sources.flatMap((source) => this.#columnsNamed(name, source)))
-      .find(({ length }) => length > 0);
-    const isSure = inSources !== undefined && !inSources.includes(FIELDS);
-    return isSure ? inSources : [FIELDS, ...(inSources ?? []), ...own];
+    const isSortKey = select?.modifiers?.some((one) => one === around.at(-2));
+    // Further steps lead to a field inside of an object.
+    const meant = further.length > 0 ? [FIELDS] : [];
+    if (own.length > 0 && isSortKey && further.length === 0) return own;
+    for (const sources of table ? [table] : scopes) {
+      const columns = sources.flatMap((source) => this.#columnsNamed(name, source));
+      meant.push(...columns);
+      if (columns.length > 0 && !columns.includes(FIELDS)) return meant;
+    }
+    return [FIELDS, ...meant, ...own];
   }
 
   #columnsNamed(name: string, source: Node): readonly Column[] {
@@ -133,8 +151,13 @@ class Queries {
   #find(node: Node): readonly Column[] {
     if (node.select_list) return node.select_list.flatMap((item) => this.#itemOf(item, node));
     if (node.function) return [{ name: functionOf(node.function), values: [node.function] }];
-    const defined = node.table_name ? this.#definitions.get(folded(node.table_name)) : undefined;
-    const inner = defined ?? node.query_node ?? node.subquery?.node;
+    const rows = node.values;
+    if (rows?.[0])
+      return rows[0].map((_, i) => ({
+        name: `col${i}`,
+        values: rows.flatMap((row) => row[i] ?? []),
+      }));
+    const inner = this.#definitions.get(node) ?? node.query_node ?? node.subquery?.node;
     if (inner !== undefined) return this.columnsOf(inner);
     if (node.table_name) return [FIELDS];
     const sides = node.cte_name ? [node.left, node.right] : node.setop_type ? node.children : [];
@@ -151,9 +174,10 @@ class Queries {
       return [{ name: item.alias || nameOf(item.column_names ?? []), values: [item] }];
     const table = folded(item.relation_name ?? "");
     const excluded = item.exclude_list?.map(folded);
-    return sourcesIn(select.from_table)
+    const columns = sourcesIn(select.from_table)
       .filter(({ alias, table_name: name = "" }) => table === "" || folded(alias || name) === table)
       .flatMap((source) => this.columnsOf(source))
       .filter(({ name }) => !excluded?.includes(name));
+    return changedBy(item, columns);
   }
 }

@@ -31,12 +31,14 @@ export function scopesOf(around: readonly Node[]): readonly (readonly Node[])[] 
   return [sourcesIn(select.from_table), ...(isInner ? scopesOf(around.slice(0, at)) : [])];
 }
 
-/** Whether a `with` defines a name where it is used. A definition sees only the earlier ones, and itself if it is recursive. */
-export function isDefined(name: string, around: readonly Node[]): boolean {
-  return around.some((outer, i) => {
+/** What the nearest `with` defines under a name. A definition sees only the earlier ones, and itself if it is recursive. */
+export function definitionOf(name: string, around: readonly Node[]): Node | undefined {
+  const visible = around.map((outer, i) => {
+    if (folded(outer.cte_name ?? "") === name) return outer;
     const definitions = outer.cte_map?.map ?? [];
     const own = definitions.findIndex(({ value }) => Object.values(value).includes(around[i + 1]));
     const seen = own < 0 ? definitions : definitions.slice(0, own);
-    return folded(outer.cte_name ?? "") === name || seen.some(({ key }) => folded(key) === name);
+    return seen.find(({ key }) => folded(key) === name)?.value;
   });
+  return visible.findLast((definition) => definition !== undefined);
 }

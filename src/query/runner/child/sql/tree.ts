@@ -47,8 +47,9 @@ export interface Node {
   offset?: Node | null;
   relation_name?: string;
   exclude_list?: string[];
-  replace_list?: unknown[];
-  rename_list?: unknown[];
+  replace_list?: { key: string; value: Node }[];
+  rename_list?: { key: { column: string }; value: string }[];
+  values?: Node[][];
   cte_map?: { map: { key: string; value: Node }[] };
   query_node?: Node;
   cte_name?: string;

@@ -165,17 +165,17 @@ function queries(): Record<string, Largest[]> {
   const filter = range(9, () => ({ field: "n", op: "in", value: range(10_000, (i) => i) }));
   const records = range(1000, () => ({ value_b64: noise(15_000) }));
   return {
-    query: [{ body: json({ source, filter, transform: { limit: 12 } }) }],
+    query: [{ body: json({ source: { ...source, limit: 12 }, filter }) }],
     join: [
       {
         body: padded({
           left: source,
-          right: { topic: "jobs" },
+          right: { ...source, limit: 4 },
           on: { left_key: "n", right_key: "n" },
         }),
       },
     ],
-    sql: [{ body: padded({ sql: "select value from big order by value limit 12" }) }],
+    sql: [{ body: padded({ sql: "select value from big limit 12" }) }],
     decode: [{ body: json({ topic: "big", records }) }],
   };
 }

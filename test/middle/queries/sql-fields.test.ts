@@ -343,6 +343,8 @@ test.each([
   "with fees as (select n, fee from fees) select max(fee) from fees",
   "select to_number(fee) as fee, rank() over (order by fee) from fees",
   "with c as (select fee as x from fees) select 1 from c where exists (from orders where x > '50')",
+  "select max(fee) from (select * replace (to_number(fee) as fee) from fees union all from fees)",
+  "select max(fee) from fees left join (select '1' as fee) using (fee)",
   "select min(frost) from fees",
   "select min(rate) from fees",
   "select max(value->>'at') from autumn",
@@ -364,7 +366,8 @@ test.each([
     "select max(fee) from (select * replace (to_number(fee) as fee) from (select fee from fees))",
     [[100]],
   ],
-  ["select max(fee) from (select * replace (to_number(fee) as fee) from fees)", [[100]]],
+  ["with c as (select {'fee': fee, 'n': n} as s from fees) select max(s.n) from c", [[2]]],
+  ["with c as (select n, to_number(fee) as fee from fees) select max(fee) from users, c", [[100]]],
   ["select min(code) from fees", [["a-09"]]],
   [
     "select (select max(n) from fees) = '2.4', (select fee from fees where n = 2) = 10",

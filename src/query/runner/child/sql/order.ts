@@ -17,7 +17,7 @@ const COLUMNS_MAX = 1000;
 const FIELDS: Column = { name: "*", values: [] };
 
 const HANDS_ON =
-  /^(?:if|ifnull|nullif|[lr]?trim|replace|row|struct_pack|list|list_value|array_agg|unnest|first|last|mode|lag|lead|(?:any|first|last|nth)_value|arg_?m(?:in|ax)|m(?:in|ax)_by)$/;
+  /^(?:if|ifnull|nullif|[lr]?trim|replace|row|list|list_value|array_agg|unnest|first|last|mode|lag|lead|(?:any|first|last|nth)_value|arg_?m(?:in|ax)|m(?:in|ax)_by)$/;
 const BY_SIZE = /^COMPARE_(?:LESS|GREATER|BETWEEN)/;
 
 /** The expressions that are sorted, or of whose values the least or the greatest is chosen. */
@@ -43,7 +43,7 @@ function traced(statement: Node, isStart: typeof isSorted): ReadonlySet<Node> {
   const queries = new Queries();
   const found = new Set<Node>();
   const places = new Map<Node, readonly Node[]>();
-  walk(statement, (node, around) => queries.resolveTable(node, around));
+  walk(statement, (node, around) => queries.takeSource(node, around));
   walk(statement, (node, around) => {
     if (isStart(node, around.at(-1))) found.add(node);
     if (node.column_names) places.set(node, [...around]);
@@ -74,18 +74,20 @@ function numberedIn({ modifiers = [] }: Node, columns: readonly Column[]): reado
   );
 }
 
-/** The columns of a `*` after its `replace` and `rename`. */
-function changedBy(star: Node, columns: readonly Column[]): readonly Column[] {
-  const changed = [...columns];
-  for (const { key, value } of star.replace_list ?? []) {
-    // A topic's field is not among the columns.
-    const at = changed.findIndex(({ name }) => name === folded(key));
-    changed[at < 0 ? changed.length : at] = { name: key, values: [value] };
-  }
-  return changed.map(({ name, values }) => ({
-    name: star.rename_list?.find(({ key }) => folded(key.column) === name)?.value ?? name,
-    values,
-  }));
+/** A column of a `*` after its `replace` and `rename`. */
+function changedBy({ replace_list, rename_list }: Node, { name, values }: Column): Column {
+  const replaced = replace_list?.find(({ key }) => folded(key) === name)?.value;
+  const renamed = rename_list?.find(({ key }) => folded(key.column) === name)?.value;
+  return { name: renamed ?? name, values: replaced ? [replaced] : values };
+}
+
+/** One member of a column of structs; the whole column if none is named. */
+function memberOf(column: Column, member: string | undefined): Column {
+  if (member === undefined || column === FIELDS) return column;
+  const members = column.values
+    .flatMap((value) => (functionOf(value) === "struct_pack" ? argumentsOf(value) : []))
+    .filter(({ alias = "" }) => folded(alias) === folded(member));
+  return { name: member, values: members };
 }
 
 /** The parts of an expression whose value can be its own. */
@@ -102,9 +104,11 @@ function handedOnBy(node: Node): readonly Node[] {
 class Queries {
   /** By table: what a `with` defines under its name. Undefined for a topic. */
   readonly #definitions = new Map<Node, Node | undefined>();
+  readonly #joinedBy = new Set<string>();
   readonly #columns = new Map<Node, readonly Column[]>();
 
-  resolveTable(node: Node, around: readonly Node[]): void {
+  takeSource(node: Node, around: readonly Node[]): void {
+    for (const name of node.using_columns ?? []) this.#joinedBy.add(folded(name));
     if (node.table_name) this.#definitions.set(node, definitionOf(folded(node.table_name), around));
   }
 
@@ -122,8 +126,11 @@ class Queries {
     if (own.length > 0 && isSortKey && further.length === 0) return own;
     for (const sources of table ? [table] : scopes) {
       const columns = sources.flatMap((source) => this.#columnsNamed(name, source));
-      meant.push(...columns);
-      if (columns.length > 0 && !columns.includes(FIELDS)) return meant;
+      const sure = columns.filter((column) => column !== FIELDS);
+      // A topic beside a source with that name would make it ambiguous, unless they are joined by it.
+      const found = sure.length > 0 && !this.#joinedBy.has(name) ? sure : columns;
+      meant.push(...found.map((column) => memberOf(column, further[0])));
+      if (sure.length > 0) return meant;
     }
     return [FIELDS, ...meant, ...own];
   }
@@ -174,10 +181,10 @@ class Queries {
       return [{ name: item.alias || nameOf(item.column_names ?? []), values: [item] }];
     const table = folded(item.relation_name ?? "");
     const excluded = item.exclude_list?.map(folded);
-    const columns = sourcesIn(select.from_table)
+    return sourcesIn(select.from_table)
       .filter(({ alias, table_name: name = "" }) => table === "" || folded(alias || name) === table)
       .flatMap((source) => this.columnsOf(source))
-      .filter(({ name }) => !excluded?.includes(name));
-    return changedBy(item, columns);
+      .filter(({ name }) => !excluded?.includes(name))
+      .map((column) => changedBy(item, column));
   }
 }

@@ -64,7 +64,7 @@ test.each<[string, Partial<Manifest>]>([
   ).toThrow(message);
 
   disk.completeAll();
-  expect(readManifest(disk.files)).toEqual({ ...SOUND, nextSequence: 10 });
+  expect(readManifest(disk.files)).toEqual({ ...SOUND, nextSequence: 10, salts: {} });
 });
 
 test("changes complete in their order, also if the disk was full for the first", () => {

@@ -19,9 +19,9 @@
 // The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
 import type { Agenda } from "../../base/lib/collections/agenda.ts";
-import { type Result, succeed } from "../../base/lib/result.ts";
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { atOnce } from "../../base/lib/runtime/later.ts";
-import type { Refusal } from "../../base/model/errors.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
 import type { Replica, Term } from "../replica/mod.ts";
@@ -84,7 +84,9 @@ interface Pass {
   overdueMs: number;
   /** Whether the retention pass is waiting for a disk read or for a proposed log entry. */
   isWaiting: boolean;
-  readonly end: () => void;
+  /** Why the pass has left records that may be due. It goes on with the other partitions. */
+  failure: Refusal | undefined;
+  readonly end: (failure: Refusal | undefined) => void;
 }
 
 /** The broker components that retention depends on. */
@@ -113,6 +115,8 @@ export class RetentionPass {
   #nextMs = 0;
   /** The longest time by which a record had outlived its retention time (`ttl_ms`) in the last complete retention pass. */
   #overdueMs = 0;
+  /** Since when every pass has failed. */
+  #failingMs: number | undefined;
   #newestFile = 0;
 
   constructor(deps: RetentionDependencies, tuning: BrokerTuning) {
@@ -140,8 +144,10 @@ export class RetentionPass {
   /** Starts a retention pass with the configured rules, unless one is in progress. */
   start(): void {
     const { state, isLeading } = this.#replica;
-    if (!isLeading) this.#agenda.wakeAll();
-    else if (this.#pass === undefined)
+    if (!isLeading) {
+      this.#agenda.wakeAll();
+      this.#failingMs = undefined;
+    } else if (this.#pass === undefined)
       this.#begin(
         this.#agenda,
         (topic, partition) => state.ruleOf(topic, partition),
@@ -150,20 +156,25 @@ export class RetentionPass {
       );
   }
 
-  /** Queues one retention pass over all partitions, with the limits that `limitsOf` returns. Fails if it needs the bucket in vain, or the lead is lost. */
+  /** Queues one retention pass over all partitions, with the limits that `limitsOf` returns. Fails if the disk or the bucket does, or the lead is lost. */
   run(limitsOf: LimitsOf): Promise<Result<undefined, Refusal>> {
     const jobs: PackedJob[] = [];
     const term = this.#replica.leadership.term();
-    const passed = new Promise<void>((end) => {
+    const passed = new Promise<Refusal | undefined>((end) => {
       const begin = (): void => this.#begin(undefined, limitsOf, (job) => jobs.push(job), end);
       if (this.#pass === undefined) begin();
       else this.#asked.push(begin);
     });
-    return term.outcomeOf(term.after(passed).then(() => this.#packed.run(term, jobs)));
+    const finish = async (): Promise<Result<undefined, Refusal>> => {
+      const failure = await term.after(passed);
+      const packed = await term.after(this.#packed.run(term, jobs));
+      return failure === undefined ? packed : fail(failure);
+    };
+    return term.outcomeOf(finish());
   }
 
   /** @param end Called when the retention pass is over. */
-  #begin(agenda: Pass["agenda"], limitsOf: LimitsOf, defer: Pass["defer"], end: () => void): void {
+  #begin(agenda: Pass["agenda"], limitsOf: LimitsOf, defer: Pass["defer"], end: Pass["end"]): void {
     const { log, state, time } = this.#replica;
     this.#rocket.trim(limitsOf);
     const all = (): number[] => Array.from(state.topics(), ({ id }) => id);
@@ -184,6 +195,7 @@ export class RetentionPass {
       stamp: this.#replica.compaction.stamp,
       overdueMs: 0,
       isWaiting: false,
+      failure: undefined,
       end,
     };
   }
@@ -218,17 +230,18 @@ export class RetentionPass {
     else this.#end(pass);
   }
 
-  /** The longest time that records stayed readable past their `ttl_ms`, including the duration of an unfinished retention pass. */
+  /** The longest time that records stayed readable past their `ttl_ms`, including the duration of an unfinished pass, or of those that fail. */
   get overdueMs(): number {
-    const pass = this.#pass;
-    const runsMs = pass === undefined ? 0 : this.#replica.clock.monotonicMs() - pass.startedMs;
-    return this.#overdueMs + runsMs;
+    const nowMs = this.#replica.clock.monotonicMs();
+    const runsMs = nowMs - (this.#pass?.startedMs ?? nowMs);
+    return Math.max(this.#overdueMs + runsMs, nowMs - (this.#failingMs ?? nowMs));
   }
 
   #end(pass: Pass): void {
     this.#overdueMs = pass.overdueMs;
+    this.#failingMs = pass.failure && (this.#failingMs ?? pass.startedMs);
     this.#pass = undefined;
-    pass.end();
+    pass.end(pass.failure);
     // Start the next requested retention pass at once: periodic passes would otherwise starve it.
     this.#asked.shift()?.();
   }
@@ -355,9 +368,8 @@ export class RetentionPass {
     const goOn = (): void => {
       pass.isWaiting = false;
     };
-    // If the log read fails, retention skips the unreadable segment and continues with the other partitions. The log
-    // reader reports the error itself.
-    step.then(goOn, () => {
+    step.then(goOn, (error: Error) => {
+      pass.failure ??= refuse("not_ready", error.message);
       pass.walk.skipSegment();
       goOn();
     });
@@ -398,14 +410,15 @@ export class RetentionPass {
     const floors = pass.floors.splice(0, this.#tuning.floorsPerEntryMax);
     pass.isWaiting = true;
     const term = this.#replica.leadership.term();
-    const raised = this.#readEnds(term, floors).then((ends) => this.#submit(pass, ends));
-    void term.outcomeOf(raised).then(() => {
+    const raised = this.#readEnds(term, pass, floors).then((ends) => this.#submit(pass, ends));
+    void term.outcomeOf(raised).then((outcome) => {
+      if (!outcome.ok) pass.failure ??= outcome.error;
       pass.isWaiting = false;
     });
   }
 
   /** Never asks the bucket, because the other partitions would wait for it. */
-  async #readEnds(term: Term, floors: readonly Searched[]): Promise<Ended[]> {
+  async #readEnds(term: Term, pass: Pass, floors: readonly Searched[]): Promise<Ended[]> {
     const { state } = this.#replica;
     const ends: Ended[] = [];
     for (const floor of floors) {
@@ -417,6 +430,7 @@ export class RetentionPass {
               recordsEndOf(term, state, this.#records, topic, partition, search.offset),
             );
       if (end.ok) ends.push([floor, end.value?.offset]);
+      else pass.failure ??= end.error;
     }
     return ends;
   }

@@ -275,6 +275,9 @@ test.each([
   ["select key from orders", /field_key for the field, or _key for the column/],
   ["select value from odd", /field_value for the field, or _value for the column/],
   ["select odd from orders", /such as 1 and "n\/a", which have no common type/],
+  ["select fee, b'10' from orders order by id", /with a constant bit string/],
+  ["select value->'id' from orders order by 1", /JSON would be sorted/],
+  ["select max(columns('^odd$')) from orders", /JSON would be sorted/],
   ["select sum(fee) from orders", /Strings stay text, as in fee/],
   ["select id from orders order by fee", /ordered as text\. Write to_number\(fee\)/],
   ["select id from orders order by value->>'fee'", /ordered as text\. Write to_number\(value->>/],
@@ -302,8 +305,25 @@ test.each([
 });
 
 await store("fees", [
-  { id: "7", n: 2, fee: "9.50", fees: ["9", "10"], frost: "-1.5", rate: "9.25", code: "a-10" },
-  { id: "10", n: 1, fee: "100.00", frost: "-9.5", rate: "10.5", code: "a-09" },
+  {
+    id: "7",
+    n: 2,
+    fee: "9.50",
+    fees: ["9", "10"],
+    frost: "-1.5",
+    rate: "9.25",
+    code: "a-10",
+    deep: { fee: "9", code: "b" },
+  },
+  {
+    id: "10",
+    n: 1,
+    fee: "100.00",
+    frost: "-9.5",
+    rate: "10.5",
+    code: "a-09",
+    deep: { fee: "10", code: "a" },
+  },
 ]);
 const SUMMER = Array.from({ length: 40 }, (_, i) => ({ at: `2024-10-27T02:${10 + i}:00+02:00` }));
 await store("autumn", [...SUMMER, { at: "2024-10-27T02:05:00+01:00" }]);
@@ -331,6 +351,20 @@ test.each([
   "with c as (select F as y, n from fees) select max(n) from (select * replace (y as n) from c)",
   "with c as (select {'p': F} as z from fees) select max(z.p) from c",
   "select max(x) from (values (1, '0'), (2, (select F from fees where n = 1))) v(i, x)",
+  "select n from fees order by F || ''",
+  "select n from fees where F > '50'",
+  "select n from fees where F not between '1' and '50'",
+  "select a.n from (select n, F as x from fees) a join (select '50' as y) on x < y",
+  "select F from fees order by 1 collate nocase",
+  "select n from fees order by (F) collate nocase",
+  "select median(F) from fees",
+  "select list_max([code, F]) from fees",
+  "select max(x) from (select lag(code, 1, F) over () as x from fees)",
+  "select arg_max(n, F) from fees",
+  "select greatest('50', F) from fees",
+  "select list(n order by F) from fees",
+  "select max(columns('x')) from (select F as x from fees)",
+  "select max(v) from (select code, F as x from fees) unpivot (v for k in (code, x))",
 ])("%s is refused, since it would order numbers as text", async (statement) => {
   for (const field of ["fee", "value->>'fee'"])
     expect((await sql(statement.replace("F", field))).message).toContain("ordered as text");
@@ -345,6 +379,12 @@ test.each([
   "with c as (select fee as x from fees) select 1 from c where exists (from orders where x > '50')",
   "select max(fee) from (select * replace (to_number(fee) as fee) from fees union all from fees)",
   "select max(fee) from fees left join (select '1' as fee) using (fee)",
+  "select * exclude (partition, offset, time_ms, key, value, headers, id, n) from fees order by 1",
+  "select max(columns('^fee$')) from fees",
+  "select max(x) from (select '1' as x union all by name select * rename (fee as x) from fees)",
+  "select max(v) from fees unpivot (v for k in (code, fee))",
+  "select list_sort(fees) from fees",
+  "select max(deep.fee) from fees",
   "select min(frost) from fees",
   "select min(rate) from fees",
   "select max(value->>'at') from autumn",
@@ -369,6 +409,15 @@ test.each([
   ["with c as (select {'fee': fee, 'n': n} as s from fees) select max(s.n) from c", [[2]]],
   ["with c as (select n, to_number(fee) as fee from fees) select max(fee) from users, c", [[100]]],
   ["select min(code) from fees", [["a-09"]]],
+  ["select max(fee::varchar), max((value->>'fee')::text) from fees", [["9.50", "9.50"]]],
+  [
+    "select fee from fees where n < 1e999 and not isnan('inf'::float) order by n",
+    [["100.00"], ["9.50"]],
+  ],
+  ["select n from fees order by lpad(fee, 8, '0')", [[2], [1]]],
+  ["select left(value->>'at', 10) from autumn group by 1 order by 1", [["2024-10-27"]]],
+  ["select arg_max(fee, n), max(deep.code), max(length(fee)) from fees", [["9.50", "b", 6]]],
+  ["select id from (select * from fees) order by code collate nocase", [["10"], ["7"]]],
   [
     "select (select max(n) from fees) = '2.4', (select fee from fees where n = 2) = 10",
     [[false, false]],

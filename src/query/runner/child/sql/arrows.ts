@@ -3,12 +3,13 @@
 
 import { written } from "../../../../base/lib/text/sql-name.ts";
 import { absent, mayLack } from "./absent.ts";
-import { checkOrder, mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
+import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
 import type { Macros } from "./functions.ts";
 import type { TableLoader } from "./load.ts";
+import { misleadingIn } from "./misleading.ts";
 import type { Arrow, Path } from "./needs.ts";
 import { KIND, type Shape } from "./shape.ts";
-import { replace } from "./tree.ts";
+import { type Node, replace } from "./tree.ts";
 import { exact, hasLongFraction, pathOf, spelled } from "./view.ts";
 
 /** Tells the long fractions that are strings for a moment. It is a code point that no text should have. */
@@ -18,11 +19,15 @@ const MARK = "\ufdd0";
 export function typeArrows(tables: readonly TableLoader[], macros: Macros): void {
   for (const arrow of new Set(tables.flatMap(({ needs }) => needs.arrows))) {
     const own = tables.filter(({ needs }) => needs.arrows.includes(arrow));
-    replace(arrow.node, macros.callOf(readerOf(arrow, own), arrow.value));
+    replace(arrow.node, readerOf(arrow, own, macros));
   }
 }
 
-function readerOf({ path, isCast, isSorted }: Arrow, tables: readonly TableLoader[]): string {
+function readerOf(
+  { value, path, isCast }: Arrow,
+  tables: readonly TableLoader[],
+  macros: Macros,
+): Node {
   const shapes = tables.flatMap(({ stage }) => shapeAt(stage.root, path) ?? []);
   if (shapes.length === 0) checkAbsent(path, tables);
   const all = shapes.reduce(merged, NONE);
@@ -31,7 +36,6 @@ function readerOf({ path, isCast, isSorted }: Arrow, tables: readonly TableLoade
   // A path without keys also leads to the objects, which only their fields have noted.
   const type = isText || path.length === 0 ? "VARCHAR" : scalarTypeOf(all, declared);
   const name = `value->>'${spelled(path, written)}'`;
-  if (type === "VARCHAR" && isSorted) for (const shape of shapes) checkOrder(shape, name);
   if (type === undefined && !isCast)
     throw mixed(
       name,
@@ -46,10 +50,14 @@ function readerOf({ path, isCast, isSorted }: Arrow, tables: readonly TableLoade
   ];
   const json = exact("text_of(v)", isOdd, isLong, isAsText ? MARK : "");
   const text = `json_extract_string(${json}, ${pathOf(path)})`;
+  const findings = shapes.flatMap((shape) => misleadingIn(type ?? "JSON", shape, name));
+  const reading = (sql: string): Node => macros.callOf(sql, value, "VARCHAR", findings);
   if (isAsText)
-    return isLong ? `regexp_replace(${text}, '"${MARK}([^"]*)"|^${MARK}', '\\1', 'g')` : text;
-  if (type === "NULL") return "null";
-  return `${(all.kinds & KIND.empty) === 0 ? text : `nullif(${text}, '')`}::${type}`;
+    return reading(
+      isLong ? `regexp_replace(${text}, '"${MARK}([^"]*)"|^${MARK}', '\\1', 'g')` : text,
+    );
+  if (type === "NULL") return reading("null");
+  return reading(`${(all.kinds & KIND.empty) === 0 ? text : `nullif(${text}, '')`}::${type}`);
 }
 
 /** Refuses a path that no record has, unless they may lack it. A list can always be shorter. */

@@ -7,10 +7,18 @@ import { written } from "../../../../base/lib/text/sql-name.ts";
 import { Refused } from "../refused.ts";
 import { absent, mayLack } from "./absent.ts";
 import { typeArrows } from "./arrows.ts";
-import { adapt, checkTraps, guardArrows, widenComparisons } from "./dialect.ts";
+import {
+  adapt,
+  checkTraps,
+  guardArrows,
+  looseArrowsIn,
+  readsValue,
+  widenComparisons,
+} from "./dialect.ts";
 import type { Database } from "./duckdb.ts";
-import { defineFunctions, Macros } from "./functions.ts";
+import { defineFunctions, defineMacros, Macros } from "./functions.ts";
 import { BUILT_IN, type TableLoader } from "./load.ts";
+import { mayOrder, orderedAmong } from "./order.ts";
 import { textOf } from "./parse.ts";
 import { type Result, resultOf } from "./result.ts";
 import { folded, invalid, type Node } from "./tree.ts";
@@ -41,11 +49,12 @@ export function bind(
   checkOuterNames(tables, keys);
   const views = tables.map((table) => viewOf(table, macros));
   typeArrows(tables, macros);
-  guardArrows(statement);
+  guardArrows(statement, readsValue);
   adapt(statement);
   widenComparisons(statement);
   const sql = textOf(database, statement);
-  defineFunctions(database, sql, macros);
+  defineFunctions(database);
+  defineMacros(database, sql, macros);
   const missing: Missing[] = [];
   let rounds = 0;
   const attempt = (): Result | Refused => {
@@ -89,7 +98,30 @@ export function bind(
     missing.push(next);
     outcome = attempt();
   }
-  return { views, result: outcome };
+  if (!guardOrders(database, statement, sql, views, macros)) return { views, result: outcome };
+  const guarded = textOf(database, statement);
+  defineMacros(database, guarded, macros);
+  return { views, result: resultOf(database, guarded) };
+}
+
+/** Refuses to order misleading strings, and guards the untyped arrows that are ordered. Returns whether there are such arrows. */
+function guardOrders(
+  database: Database,
+  statement: Node,
+  sql: string,
+  views: readonly View[],
+  macros: Macros,
+): boolean {
+  const misleading = [...views, macros].flatMap((one) => one.misleading);
+  const suspects = [...misleading, ...looseArrowsIn(statement)];
+  const hasJson =
+    /json|->/i.test(sql) || views.some(({ types }) => Object.values(types).includes("json"));
+  if (!mayOrder(sql) || (suspects.length === 0 && !hasJson)) return false;
+  const ordered = Array.from(orderedAmong(database, statement, suspects), (suspect) =>
+    "complaint" in suspect ? raise(invalid(suspect.complaint)) : suspect.source,
+  );
+  guardArrows(statement, (arrow) => ordered.some(({ isCall }) => isCall(arrow)));
+  return ordered.length > 0;
 }
 
 /** The columns that a complaint can be about. In a subquery, the binder complains of the table before a name that it misses. */

@@ -1,7 +1,7 @@
 // Adapts a syntax tree to our functions, and refuses the forms to which DuckDB gives a wrong answer without an error.
 
 import { LocalTimes } from "./local-times.ts";
-import { orderedIn, sortedIn } from "./order.ts";
+import type { Suspect } from "./order.ts";
 import { comparedBy, READS_JSON } from "./roles.ts";
 import {
   argumentsOf,
@@ -18,13 +18,15 @@ import {
   walk,
 } from "./tree.ts";
 
+/** The untyped arrows of one path. */
+type LooseArrows = Suspect & { readonly source: { readonly isCall: (node: Node) => boolean } };
+
 const WITH_OFFSET = /\d:\d\d(?:\.\d+)? ?(?:[+-](?!00(?::?00)?$)\d|(?!UTC$|Z$)[A-Za-z])/;
 const DAYS_OR_MORE = /^(?:day|week|month|quarter|year)s?$/i;
 
 /** Throws `Refused`. @param fields The names of all loaded fields, in lower case. */
 export function checkTraps(statement: Node, fields: ReadonlySet<string>): void {
   const locals = new LocalTimes(statement, fields);
-  const sorted = sortedIn(statement);
   const items = new Set<string>();
   walk(statement, ({ alias, function: call }) => {
     if (functionOf(call).startsWith("json_"))
@@ -35,10 +37,8 @@ export function checkTraps(statement: Node, fields: ReadonlySet<string>): void {
       node.syntax_type === "SINGLE_ARROW" ||
       functionOf(node) === "json_extract" ||
       items.has(folded(node.column_names?.join(".") ?? ""));
-    if (isJson && (sorted.has(node) || /^!?~~/.test(functionOf(around.at(-1)))))
-      throw invalid(
-        "JSON would be sorted or matched as text, with its quotes: cast it to a number, or read its string with ->>'$'",
-      );
+    if (isJson && /^!?~~/.test(functionOf(around.at(-1))))
+      throw invalid("JSON would be matched as text, with its quotes: read its string with ->>'$'");
     const text = literalOf(node.child, "STRING") ?? "";
     if (
       /^(?:timestamp(?:_\w+)?|datetime)$/i.test(node.type_expr?.type_name ?? "") &&
@@ -112,20 +112,33 @@ export function adapt(statement: Node): void {
       replace(item, callOf("day_of", item));
 }
 
-/** Makes a `->>` without a type fail at a number if it is ordered, or looks like a typed one: its author expects a number. */
-export function guardArrows(statement: Node): void {
-  const ordered = orderedIn(statement);
+/** The path of a `->>` that has no type, if it is a constant without a wildcard. */
+function loosePathOf(node: Node): string | undefined {
+  const path = functionOf(node) === "->>" ? argumentsOf(node)[1]?.literal?.text : undefined;
+  return path?.includes("*") ? undefined : path;
+}
+
+/** Those arrows, as one suspect for each path: equal expressions must stay equal. */
+export function looseArrowsIn(statement: Node): readonly LooseArrows[] {
+  const paths = new Set<string | undefined>();
+  walk(statement, (node) => paths.add(loosePathOf(node)));
+  paths.delete(undefined);
+  return Array.from(paths, (path) => ({
+    source: { type: "VARCHAR", isCall: (node) => loosePathOf(node) === path },
+    keys: [],
+  }));
+}
+
+/** Whether an arrow looks like one that has a type. */
+export const readsValue = (arrow: Node): boolean =>
+  folded(argumentsOf(arrow)[0]?.column_names?.at(-1) ?? "") === "value";
+
+/** Makes those of the arrows fail at a number that pass a test and are not cast: their author expects a number. */
+export function guardArrows(statement: Node, test: (arrow: Node) => boolean): void {
   walk(statement, (node, around) => {
-    const [value, path] = argumentsOf(node);
-    const isValue = folded(value?.column_names?.at(-1) ?? "") === "value";
-    if (
-      functionOf(node) === "->>" &&
-      (isValue || ordered.has(node)) &&
-      path?.literal &&
-      !isConversion(around.at(-1)) &&
-      !path.literal.text?.includes("*")
-    )
-      replace(node, callOf("no_number", callOf("json_of", value ?? {}), path));
+    const [value = {}, path = {}] = argumentsOf(node);
+    if (loosePathOf(node) !== undefined && test(node) && !isConversion(around.at(-1)))
+      replace(node, callOf("no_number", callOf("json_of", value), path));
   });
 }
 

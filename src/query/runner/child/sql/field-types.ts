@@ -1,7 +1,7 @@
 // Gives a field the type that keeps all of its values, or refuses the statement that needs a type where there is none.
 
 import { quoted, written } from "../../../../base/lib/text/sql-name.ts";
-import { type DeclaredField, toNumber, toTime } from "../../../operators/mod.ts";
+import type { DeclaredField } from "../../../operators/mod.ts";
 import { absent, mayLack } from "./absent.ts";
 import type { TableLoader } from "./load.ts";
 import type { Use } from "./needs.ts";
@@ -137,7 +137,7 @@ export class FieldTypes {
     const isJson =
       (kinds & NESTED) !== 0 &&
       hasRole("json") &&
-      !hasRole("other", "order") &&
+      !hasRole("other") &&
       !this.#table.needs.isPassedOn;
     // What is no object has no fields, which matters only to who sees the whole value.
     const isObject = shape.isWhole ? kinds === KIND.object : (kinds & KIND.object) !== 0;
@@ -146,11 +146,10 @@ export class FieldTypes {
     if (kinds === KIND.list && shape.item !== undefined && !isJson)
       return [this.typeOf(shape.item, path, true)];
     const type = scalarTypeOf(shape, this.#table.declared(path.at(-1) ?? "")?.number);
-    if (type === "VARCHAR" && hasRole("order")) checkOrder(shape, spelled);
     if (type !== undefined) return type;
     for (const { use, keys } of this.#usesInside(name)) this.#noteInJson(use, shape, path, keys);
     const isMixed = !isItem && (kinds & ~NESTED) !== 0;
-    if (isMixed && hasRole("order", "shown", "other")) throw mixed(spelled, shape.examples);
+    if (isMixed && hasRole("shown", "other")) throw mixed(spelled, shape.examples);
     for (const { parent, role } of isMixed ? ends : [])
       if (role === "cast" && parent) this.asText.add(parent);
     return "JSON";
@@ -195,28 +194,4 @@ export class FieldTypes {
     // The binder then names the key that is missing.
     return shape.isWhole ? undefined : { [shape.members.keys().next().value || "none"]: "NULL" };
   }
-}
-
-/** Refuses to sort strings as text if most of them are quantities or times, which would come out in the wrong order. */
-export function checkOrder({ samples, isAligned }: Shape, spelled: string): void {
-  const numbers = samples.filter((text) => /\d/.test(text) && toNumber(text) !== undefined);
-  const times = samples.filter(
-    (text) => !numbers.includes(text) && (toTime(text, "dmy") ?? toTime(text, "mdy")),
-  );
-  const isInOrder =
-    isAligned &&
-    numbers.every((text) => !/[-(]|\de[+\d]/i.test(text)) &&
-    times.every((text) => /^\d{4}/.test(text));
-  if (isInOrder || 2 * (numbers.length + times.length) <= samples.length) return;
-  const [what, example, form] =
-    numbers.length > times.length
-      ? ["numbers", numbers[0], `to_number(${spelled})`]
-      : [
-          "times",
-          times[0],
-          `to_time(${spelled}), with 'dmy' or 'mdy' as a second argument if the year comes last`,
-        ];
-  throw invalid(
-    `${spelled} has ${what} in strings, such as "${example}", which would be ordered as text. Write ${form}, or (${spelled})::varchar for the order of texts`,
-  );
 }

@@ -4,8 +4,10 @@ import { decodeText, encodeText } from "../../../../base/lib/codecs/bytes.ts";
 import { JsonScanner } from "../../../../base/lib/json/json-scanner.ts";
 import { toNumber, toTime } from "../../../operators/mod.ts";
 import type { Database } from "./duckdb.ts";
+import type { Structure } from "./field-types.ts";
+import type { Finding, Misleading } from "./misleading.ts";
 import { HALF_PAIR, withoutMark } from "./stage.ts";
-import { callOf, folded, type Node } from "./tree.ts";
+import { callOf, folded, functionOf, type Node } from "./tree.ts";
 
 const IS_NUMBER =
   "regexp_matches(typeof(x), '^(U?(TINY|SMALL|BIG|HUGE)?INT(EGER)?|DOUBLE|FLOAT|DECIMAL.*)$')";
@@ -68,19 +70,25 @@ const MACROS = [
 
 /** The macros of one statement, which each read a value `v`. Equal calls must stay equal, as in `select` and `group by`. */
 export class Macros {
+  readonly definitions: string[] = [];
+  readonly misleading: Misleading[] = [];
   readonly #names = new Map<string, string>();
 
-  get definitions(): readonly string[] {
-    return Array.from(this.#names, ([body, name]) => `${name}(v) as ${body}`);
-  }
-
-  callOf(body: string, operand: Node): Node {
-    return callOf(this.#names.getOrInsert(body, `read_${this.#names.size}`), operand);
+  /** @param findings The misleading strings in the macro's result, which has the type `type`. */
+  callOf(body: string, operand: Node, type: Structure, findings: readonly Finding[]): Node {
+    const name = this.#names.getOrInsertComputed(JSON.stringify([body, findings]), () => {
+      const fresh = `read_${this.definitions.length}`;
+      const source = { type, isCall: (node: Node): boolean => functionOf(node) === fresh };
+      this.definitions.push(`${fresh}(v) as ${body}`);
+      this.misleading.push(...findings.map((finding) => ({ source, ...finding })));
+      return fresh;
+    });
+    return callOf(name, operand);
   }
 }
 
-/** Defines the functions that some SQL calls, since each macro takes a millisecond. */
-export function defineFunctions(database: Database, sql: string, more: Macros): void {
+/** Defines the functions that macros call. */
+export function defineFunctions(database: Database): void {
   database.define("read_number", 2, (text, mark) => toNumber(text, mark)?.toString());
   database.define("read_time", 2, (text, order) =>
     toTime(order === "number" ? Number(text) : text, order),
@@ -88,6 +96,10 @@ export function defineFunctions(database: Database, sql: string, more: Macros): 
   database.define("exact_json", 2, exactJson);
   for (const [name, types] of Object.entries(CHOICES))
     database.declare(name, { ...KEPT, ...types });
+}
+
+/** Defines the macros that some SQL calls, since each takes a millisecond. */
+export function defineMacros(database: Database, sql: string, more: Macros): void {
   // A macro calls only earlier ones.
   const needed: string[] = [];
   const text = folded(sql);
@@ -95,7 +107,7 @@ export function defineFunctions(database: Database, sql: string, more: Macros): 
     const name = /\w+/.exec(macro)?.[0] ?? "";
     if ([text, ...needed].some((caller) => caller.includes(name))) needed.unshift(macro);
   }
-  for (const macro of needed) database.run(`create macro ${macro}`);
+  for (const macro of needed) database.run(`create or replace macro ${macro}`);
 }
 
 const STRING_OR_NUMBER = /"(?:[^"\\]|\\.)*"|[\d.eE+-]{17,}/g;

@@ -1,7 +1,6 @@
 // Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
 // each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
 
-import { orderedIn, sortedIn } from "./order.ts";
 import { isResult, type Role, roleOf } from "./roles.ts";
 import { definitionOf, named, scopesOf, sourcesIn } from "./scopes.ts";
 import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
@@ -29,7 +28,6 @@ export interface Arrow {
   readonly value: Node;
   readonly path: Path;
   readonly isCast: boolean;
-  readonly isSorted: boolean;
 }
 
 /** What a statement needs of one topic. */
@@ -48,7 +46,7 @@ export interface Needs {
 
 /** Finds the topics of a statement, in the order of their first use. */
 export function needsOf(statement: Node): readonly Needs[] {
-  const reader = new NameReader(statement);
+  const reader = new NameReader();
   walk(statement, (node, around) => reader.takeRelation(node, around));
   walk(statement, (node, around) => reader.takeName(node, around));
   const topics = [...reader.topics.values()];
@@ -65,13 +63,6 @@ class NameReader {
   readonly #taken = new Set<Node>();
   /** Whether the statement gives the name `value` to a column of its own. */
   #definesValue = false;
-  readonly #ordered: ReadonlySet<Node>;
-  readonly #sorted: ReadonlySet<Node>;
-
-  constructor(statement: Node) {
-    this.#ordered = orderedIn(statement);
-    this.#sorted = sortedIn(statement);
-  }
 
   takeRelation(node: Node, around: readonly Node[]): void {
     const defined = node.class ? [node.alias ?? ""] : (node.column_name_alias ?? []);
@@ -147,7 +138,7 @@ class NameReader {
       topic.uses.push({
         node,
         steps,
-        role: this.#ordered.has(node) ? "order" : role,
+        role,
         parent: around.at(-1),
         isDirect,
         mayBeOuter: !isQualified && isInExpression && own.length === 1,
@@ -185,13 +176,7 @@ class NameReader {
     const direct = sources.every((source) => this.#topicAt.has(source)) ? sources : [];
     const topics = direct.flatMap((source) => this.#topicsIn(source));
     const isCast = /^(?:cast|count)$/.test(roleOf(node, around) ?? "");
-    const arrow = {
-      node,
-      value,
-      path: steps.flat() as Path,
-      isCast,
-      isSorted: this.#sorted.has(node),
-    };
+    const arrow = { node, value, path: steps.flat() as Path, isCast };
     for (const topic of topics.length > 0 ? topics : this.topics.values()) topic.arrows.push(arrow);
     for (const part of [...parts, value]) this.#taken.add(part);
   }

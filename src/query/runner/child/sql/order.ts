@@ -1,190 +1,178 @@
-// Finds the expressions whose values a statement orders. It begins at each place that orders, and follows the values back through
-// the expressions that hand them on, and through the columns of subqueries, to the fields.
+// Finds the texts that a statement orders. DuckDB passes the collation of a text on to all that is made of it, through
+// expressions, subqueries, unions and stars. So a copy of the statement is bound in which the suspects have a collation as their
+// mark, and its plan shows whether a mark arrives where values are sorted or compared by size. The copy never runs.
 
-import { definitionOf, named, scopesOf, sourcesIn } from "./scopes.ts";
-import { argumentsOf, folded, functionOf, literalOf, type Node, walk } from "./tree.ts";
+import { quoted } from "../../../../base/lib/text/sql-name.ts";
+import type { Database } from "./duckdb.ts";
+import type { Structure } from "./field-types.ts";
+import { textOf } from "./parse.ts";
+import {
+  argumentsOf,
+  callOf,
+  constant,
+  functionOf,
+  invalid,
+  type Node,
+  replace,
+  stringOf,
+  walk,
+} from "./tree.ts";
 
-/** A column of a query, and the expressions that fill it: one for each side of a union. */
-interface Column {
-  readonly name: string;
-  readonly values: readonly Node[];
+/** Where a value enters a statement: as the column of a topic, or through the calls that pass a test. */
+export type Source = { readonly type: Structure } & (
+  | { readonly table: string; readonly column: string }
+  | { readonly isCall: (node: Node) => boolean }
+);
+
+/** A text whose order may mislead. */
+export interface Suspect {
+  readonly source: Source;
+  /** The keys that lead from the source to the text. */
+  readonly keys: readonly string[];
 }
 
-/** Each `select *, *` doubles the columns of its source. */
-const COLUMNS_MAX = 1000;
+/** A part of a plan, as `json_serialize_plan` gives it. */
+interface Bound {
+  readonly type?: unknown;
+  readonly comparison?: string;
+  readonly null_order?: string;
+  readonly qname?: { readonly path: readonly string[] };
+  readonly return_type?: { readonly type_info?: { readonly alias?: string } };
+  readonly expression?: Bound;
+  readonly children?: readonly Bound[];
+  readonly left?: Bound;
+  readonly right?: Bound;
+  readonly error_message?: string;
+}
 
-/** Stands for the columns of a topic, which are not known yet. */
-const FIELDS: Column = { name: "*", values: [] };
+/** This collation changes no order. */
+const MARK = "posix";
 
-const HANDS_ON =
-  /^(?:if|ifnull|nullif|[lr]?trim|replace|row|list|list_value|array_agg|unnest|first|last|mode|lag|lead|(?:any|first|last|nth)_value|arg_?m(?:in|ax)|m(?:in|ax)_by)$/;
-const BY_SIZE = /^COMPARE_(?:LESS|GREATER|BETWEEN)/;
+const SORTS = /min|max|sort|grade_up|least|greatest|median|quantile|percentile/i;
+const BY_SIZE = /^COMPARE_(?:LESS|GREATER|(?:NOT_)?BETWEEN)/;
+/** What these make of a text is another text, and no longer its number or time. */
+const MAKES_TEXT = /^(?:substr(?:ing)?|left|right|lpad|regexp_extract|md5|sha\d+)$/;
+const TEXT_TYPE = /^(?:(?:n?var|bp)?char|text|string)$/i;
 
-/** The expressions that are sorted, or of whose values the least or the greatest is chosen. */
-export const sortedIn = (statement: Node): ReadonlySet<Node> => traced(statement, isSorted);
+/** Whether the text of a statement has any word or sign that orders. */
+export const mayOrder = (sql: string): boolean =>
+  SORTS.test(sql) || /order by|between|[^->][<>]/i.test(sql);
 
-/** The same, and those that are compared by size. */
-export const orderedIn = (statement: Node): ReadonlySet<Node> =>
-  traced(
-    statement,
-    (node, parent) =>
-      isSorted(node, parent) || BY_SIZE.test(parent?.comparison_type ?? parent?.type ?? ""),
+/** Yields the suspects that a bound statement orders. Throws `Refused` if it sorts JSON. */
+export function* orderedAmong<One extends Suspect>(
+  database: Database,
+  statement: Node,
+  suspects: readonly One[],
+): Generator<One, undefined> {
+  if (!ordersMark(database, markedText(database, statement, suspects))) return;
+  const half = suspects.length >> 1;
+  if (half === 0) yield* suspects;
+  else
+    for (const some of [suspects.slice(0, half), suspects.slice(half)])
+      yield* orderedAmong(database, statement, some);
+}
+
+function markedText(database: Database, statement: Node, suspects: readonly Suspect[]): string {
+  const sources = Array.from(
+    Map.groupBy(suspects, ({ source }) => source),
+    ([source, own]) => ({
+      ...source,
+      type: own.reduce((type, { keys }) => withMark(type, keys), source.type),
+    }),
   );
-
-function isSorted(node: Node, parent: Node | undefined): boolean {
-  const name = functionOf(parent);
-  const isExtreme = /^(?:(?:list_)?(?:min|max|sort)|least|greatest|median|quantile\w*)$/.test(name);
-  const isKey =
-    /^(?:arg_?(?:min|max)|(?:min|max)_by)$/.test(name) && argumentsOf(parent ?? {})[1] === node;
-  return parent?.null_order !== undefined || isExtreme || isKey;
-}
-
-function traced(statement: Node, isStart: typeof isSorted): ReadonlySet<Node> {
-  const queries = new Queries();
-  const found = new Set<Node>();
-  const places = new Map<Node, readonly Node[]>();
-  walk(statement, (node, around) => queries.takeSource(node, around));
-  walk(statement, (node, around) => {
-    if (isStart(node, around.at(-1))) found.add(node);
-    if (node.column_names) places.set(node, [...around]);
-    for (const value of valuesOf(numberedIn(node, queries.columnsOf(node)))) found.add(value);
-  });
-  const ordered = new Set<Node>();
-  // The loop also reaches what it adds.
-  for (const node of found) {
-    const around = places.get(node);
-    const columns = around ? queries.meantBy(node, around) : queries.columnsOf(node);
-    // A name that means only columns of subqueries says nothing about a field of that name.
-    if (around === undefined || columns.includes(FIELDS)) ordered.add(node);
-    for (const part of [...valuesOf(columns), ...handedOnBy(node)]) found.add(part);
-  }
-  return ordered;
-}
-
-const valuesOf = (columns: readonly Column[]): readonly Node[] =>
-  columns.flatMap(({ values }) => values);
-
-const nameOf = (steps: readonly string[]): string => folded(steps.at(-1) ?? "");
-
-/** The columns that the `order by` of a query names by their numbers, or with `all`. */
-function numberedIn({ modifiers = [] }: Node, columns: readonly Column[]): readonly Column[] {
-  const orders = modifiers.flatMap((one) => (one as Node["order_bys"])?.orders ?? []);
-  return orders.flatMap(({ expression: by }) =>
-    by?.class === "STAR" ? columns : (columns[Number(literalOf(by, "INTEGER")) - 1] ?? []),
-  );
-}
-
-/** A column of a `*` after its `replace` and `rename`. */
-function changedBy({ replace_list, rename_list }: Node, { name, values }: Column): Column {
-  const replaced = replace_list?.find(({ key }) => folded(key) === name)?.value;
-  const renamed = rename_list?.find(({ key }) => folded(key.column) === name)?.value;
-  return { name: renamed ?? name, values: replaced ? [replaced] : values };
-}
-
-/** One member of a column of structs; the whole column if none is named. */
-function memberOf(column: Column, member: string | undefined): Column {
-  if (member === undefined || column === FIELDS) return column;
-  const members = column.values
-    .flatMap((value) => (functionOf(value) === "struct_pack" ? argumentsOf(value) : []))
-    .filter(({ alias = "" }) => folded(alias) === folded(member));
-  return { name: member, values: members };
-}
-
-/** The parts of an expression whose value can be its own. */
-function handedOnBy(node: Node): readonly Node[] {
-  if (node.class === "CASE")
-    return [...(node.case_checks ?? []).map(({ then_expr }) => then_expr), node.else_expr ?? {}];
-  if (/^(?:OPERATOR_COALESCE|ARRAY_EXTRACT)$/.test(node.type ?? "")) return node.children ?? [];
-  if (node.class === "COLLATE") return [node.child ?? {}];
-  if (node.subquery_type === "SCALAR") return [node.subquery?.node ?? {}];
-  return HANDS_ON.test(functionOf(node)) ? argumentsOf(node) : [];
-}
-
-/** Knows the columns of queries and of their sources. */
-class Queries {
-  /** By table: what a `with` defines under its name. Undefined for a topic. */
-  readonly #definitions = new Map<Node, Node | undefined>();
-  readonly #joinedBy = new Set<string>();
-  readonly #columns = new Map<Node, readonly Column[]>();
-
-  takeSource(node: Node, around: readonly Node[]): void {
-    for (const name of node.using_columns ?? []) this.#joinedBy.add(folded(name));
-    if (node.table_name) this.#definitions.set(node, definitionOf(folded(node.table_name), around));
-  }
-
-  /** All columns that a name can mean in its place. Only a source that surely has the name hides those further out. */
-  meantBy({ column_names: steps = [] }: Node, around: readonly Node[]): readonly Column[] {
-    const scopes = scopesOf(around);
-    const table = steps.length > 1 ? named(steps[0] ?? "", scopes) : undefined;
-    const [first = "", ...further] = table ? steps.slice(1) : steps;
-    const name = folded(first);
-    const select = table ? undefined : around.findLast((one) => one.from_table || one.setop_type);
-    const own = this.columnsOf(select).filter((column) => column.name === name);
-    const isSortKey = select?.modifiers?.some((one) => one === around.at(-2));
-    // Further steps lead to a field inside of an object.
-    const meant = further.length > 0 ? [FIELDS] : [];
-    if (own.length > 0 && isSortKey && further.length === 0) return own;
-    for (const sources of table ? [table] : scopes) {
-      const columns = sources.flatMap((source) => this.#columnsNamed(name, source));
-      const sure = columns.filter((column) => column !== FIELDS);
-      // A topic beside a source with that name would make it ambiguous, unless they are joined by it.
-      const found = sure.length > 0 && !this.#joinedBy.has(name) ? sure : columns;
-      meant.push(...found.map((column) => memberOf(column, further[0])));
-      if (sure.length > 0) return meant;
+  const calls = sources.filter((source) => "isCall" in source);
+  const copy = structuredClone(statement);
+  const nodes: Node[] = [];
+  walk(copy, (node) => nodes.push(node));
+  for (const node of nodes.reverse()) {
+    const isText =
+      MAKES_TEXT.test(functionOf(node)) || TEXT_TYPE.test(node.type_expr?.type_name ?? "");
+    const type = isText ? "VARCHAR" : calls.find(({ isCall }) => isCall(node))?.type;
+    if (type !== undefined) {
+      const structure = constant("STRING", JSON.stringify(type));
+      replace(node, callOf("from_json", callOf("to_json", node), structure));
     }
-    return [FIELDS, ...meant, ...own];
+    // The statement's own collation would replace the mark.
+    if (node.class === "COLLATE") replace(node, node.child ?? {});
+    mergeAlternatives(node);
   }
-
-  #columnsNamed(name: string, source: Node): readonly Column[] {
-    const columns = this.columnsOf(source);
-    const same = columns.filter((column) => column.name === name);
-    return same.length === 0 && columns.some((one) => one.name === FIELDS.name) ? [FIELDS] : same;
-  }
-
-  columnsOf(node: Node | undefined): readonly Column[] {
-    if (node === undefined || node.class !== undefined) return [];
-    const known = this.#columns.get(node);
-    if (known !== undefined) return known;
-    // A recursive definition meets itself.
-    this.#columns.set(node, []);
-    const names = node.column_name_alias ?? node.aliases ?? [];
-    const columns = this.#find(node)
-      .slice(0, COLUMNS_MAX)
-      .map(({ name, values }, i) => ({ name: folded(names[i] ?? name), values }));
-    this.#columns.set(node, columns);
-    return columns;
-  }
-
-  #find(node: Node): readonly Column[] {
-    if (node.select_list) return node.select_list.flatMap((item) => this.#itemOf(item, node));
-    if (node.function) return [{ name: functionOf(node.function), values: [node.function] }];
-    const rows = node.values;
-    if (rows?.[0])
-      return rows[0].map((_, i) => ({
-        name: `col${i}`,
-        values: rows.flatMap((row) => row[i] ?? []),
-      }));
-    const inner = this.#definitions.get(node) ?? node.query_node ?? node.subquery?.node;
-    if (inner !== undefined) return this.columnsOf(inner);
-    if (node.table_name) return [FIELDS];
-    const sides = node.cte_name ? [node.left, node.right] : node.setop_type ? node.children : [];
-    const [first = [], ...others] = (sides ?? []).map((side) => this.columnsOf(side));
-    if (node.setop_type === "UNION_BY_NAME") return [...first, ...others.flat()];
-    return first.map(({ name, values }, i) => ({
-      name,
-      values: [...new Set([...values, ...others.flatMap((side) => side[i]?.values ?? [])])],
-    }));
-  }
-
-  #itemOf(item: Node, select: Node): readonly Column[] {
-    if (item.class !== "STAR")
-      return [{ name: item.alias || nameOf(item.column_names ?? []), values: [item] }];
-    const table = folded(item.relation_name ?? "");
-    const excluded = item.exclude_list?.map(folded);
-    return sourcesIn(select.from_table)
-      .filter(({ alias, table_name: name = "" }) => table === "" || folded(alias || name) === table)
-      .flatMap((source) => this.columnsOf(source))
-      .filter(({ name }) => !excluded?.includes(name))
-      .map((column) => changedBy(item, column));
-  }
+  const columns = sources.filter((source) => "table" in source);
+  const tables = Array.from(
+    Map.groupBy(columns, ({ table }) => quoted(table)),
+    ([table, own]) => {
+      const list = own.map(
+        ({ column, type }) =>
+          `from_json(to_json(${quoted(column)}), ${stringOf(JSON.stringify(type))}) as ${quoted(column)}`,
+      );
+      return `${table} as (select * replace (${list}) from ${table})`;
+    },
+  );
+  const sql = textOf(database, copy);
+  return tables.length === 0 ? sql : `with ${tables} from (${sql})`;
 }
+
+/** A list, `lag` and `lead` take the type of their first value alone, and `coalesce` the mark of any. */
+function mergeAlternatives(node: Node): void {
+  const [name, operands] = [functionOf(node), argumentsOf(node)];
+  const steps = /^(?:lag|lead)$/.test(name) ? operands.slice(1, 2) : [];
+  const children = operands.filter((operand) => !steps.includes(operand));
+  if (!/^(?:lag|lead|list_value)$/.test(name) || children.length < 2) return;
+  const merged = { class: "OPERATOR", type: "OPERATOR_COALESCE", children };
+  node.arguments = [merged, ...steps].map((expression) => ({ name: "", expression }));
+}
+
+function withMark(type: Structure, keys: readonly string[]): Structure {
+  if (typeof type === "string") return `VARCHAR COLLATE ${MARK}`;
+  if (Array.isArray(type)) return [withMark(type[0], keys)];
+  const [members, key] = [type as Record<string, Structure>, keys[0] ?? ""];
+  return { ...members, [key]: withMark(members[key] ?? "", keys.slice(1)) };
+}
+
+function ordersMark(database: Database, sql: string): boolean {
+  const [row] = database.rows(
+    `select json_serialize_plan(${stringOf(sql)}, skip_null := true, skip_empty := true)`,
+  );
+  // DuckDB writes numbers that JSON lacks, and nothing at all for some constants.
+  const json = row?.[0]?.replace(/(?<=":)-?(?:Infinity|NAN)/g, "0");
+  if (!json)
+    throw invalid(
+      "Cannot check the order of texts in a statement with a constant bit string, or an integer of over 38 digits",
+    );
+  let isFound = false;
+  const plan: Bound = JSON.parse(json, (_, part) => {
+    if (typeof part !== "object" || part === null) return part;
+    const sorted = sortedBy(part);
+    if (sorted.some(({ return_type: type }) => type?.type_info?.alias === "JSON"))
+      throw invalid(
+        "JSON would be sorted as text, with its quotes: cast it to a number, or read its string with ->>'$'",
+      );
+    isFound ||= [...sorted, ...comparedBy(part)].some(({ return_type: type = {} }) =>
+      JSON.stringify(type).includes(`"collation":"${MARK}"`),
+    );
+    return part;
+  });
+  if (plan.error_message !== undefined) throw invalid(plan.error_message);
+  return isFound;
+}
+
+/** The values that a part sorts, or of which it chooses the least or the greatest. */
+function sortedBy({
+  null_order: order,
+  expression = {},
+  qname,
+  children = [],
+}: Bound): readonly Bound[] {
+  const name = qname?.path.at(-1) ?? "";
+  if (order !== undefined) return [expression];
+  if (!SORTS.test(name)) return [];
+  return /^arg|_by$/.test(name) ? children.slice(1, 2) : children;
+}
+
+const comparedBy = ({
+  type,
+  comparison,
+  children,
+  left = {},
+  right = {},
+}: Bound): readonly Bound[] =>
+  BY_SIZE.test(comparison ?? `${type}`) ? (children ?? [left, right]) : [];

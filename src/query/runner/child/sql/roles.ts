@@ -2,14 +2,14 @@
 
 import { argumentsOf, folded, functionOf, isConversion, type Node } from "./tree.ts";
 
-/** `json`: read as JSON. `cast`: converted. `count`: only counted or tested for null. `order`: sorted or compared by size. `shown`: a column of the result, under its own name. */
-export type Role = "json" | "cast" | "count" | "order" | "shown" | "other";
+/** `json`: read as JSON. `cast`: converted. `count`: only counted or tested for null. `shown`: a column of the result, under its own name. */
+export type Role = "json" | "cast" | "count" | "shown" | "other";
 
 /** The functions that look into the JSON that is their first argument. */
 export const READS_JSON =
   /^(?:->>|json_(?:each|tree|type|keys|exists|contains|value|structure|array_length|extract\w*))$/;
 
-/** Any role but `order`, which only the whole statement shows. Undefined: the node is a name that stands for an alias of the select list. @param around The nodes around it, the nearest last. */
+/** Undefined if the node is a name that stands for an alias of the select list. @param around The nodes around it, the nearest last. */
 export function roleOf(node: Node, around: readonly Node[]): Role | undefined {
   const [parent, modifier, select] = [around.at(-1), around.at(-2), around.at(-3)];
   const isItem = (item: Node): boolean =>

@@ -1,11 +1,12 @@
 // The view that gives a staged table its name, and each column its name and its type.
 
-import { quoted } from "../../../../base/lib/text/sql-name.ts";
+import { quoted, written } from "../../../../base/lib/text/sql-name.ts";
 import { distinctNames } from "../row-writer.ts";
 import { STAGE } from "./duckdb.ts";
 import { type FieldType, FieldTypes, kindsOf, type Structure, stepOf } from "./field-types.ts";
 import type { Macros } from "./functions.ts";
 import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
+import { type Misleading, misleadingIn } from "./misleading.ts";
 import type { Path, Use } from "./needs.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
 import {
@@ -24,6 +25,7 @@ export interface View {
   /** The name and the expression of each column. */
   readonly columns: readonly (readonly [string, string])[];
   readonly types: Readonly<Record<string, FieldType>>;
+  readonly misleading: readonly Misleading[];
 }
 
 const isBuiltIn = (name: string): name is BuiltIn => Object.hasOwn(BUILT_IN, name);
@@ -53,16 +55,26 @@ export function viewOf(table: TableLoader, macros: Macros): View {
     .map((member) => {
       const name = isBuiltIn(folded(member.key)) ? FIELD_PREFIX + member.key : member.key;
       const type = types.typeOf(member.shape as Shape, [name]);
-      return [name, readerOf(table, member, type), type] as const;
+      return [name, readerOf(table, member, type), type, member.shape] as const;
     });
   for (const [node, { keys, shape, type }] of types.inJson) {
     if (node.column_names === undefined) continue;
     const outer = { ...node, column_names: node.column_names.slice(0, -keys.length) };
     const json = `json_extract(${exact("v::varchar", false, hasLongFraction(shape))}, ${pathOf(keys)})`;
-    replace(node, macros.callOf(`from_json(${json}, ${stringOf(JSON.stringify(type))})`, outer));
+    const reader = `from_json(${json}, ${stringOf(JSON.stringify(type))})`;
+    const findings = misleadingIn(type, shape, node.column_names.map(written).join("."));
+    replace(node, macros.callOf(reader, outer, type, findings));
   }
   for (const conversion of types.asText) convertText(conversion);
+  const names = distinctNames(
+    fields.map(([name]) => name),
+    folded,
+  );
   return {
+    misleading: fields.flatMap(([name, , type, shape], i) => {
+      const source = { type, table: needs.name, column: names[i] ?? name };
+      return misleadingIn(type, shape, written(name)).map((finding) => ({ source, ...finding }));
+    }),
     columns: [...own, ...fields.map(([name, sql]) => [name, sql] as const)],
     types: Object.fromEntries(fields.flatMap(([name, , type]) => kindsOf(stepOf(name), type))),
   };

@@ -198,6 +198,7 @@ export class Broker {
         });
         later(() => {
           queues.tick();
+          this.deletions.unusedLetters.tick();
           this.firings.tick();
         });
         later(() => {

@@ -18,6 +18,9 @@ import {
 /** Whether the client of a request has a right on a topic. */
 export type MayUse = (need: "write" | "full", topic: string) => boolean;
 
+/** The name of the dead-letter topic that a topic's queues have by default. */
+export const defaultLettersOf = (topic: string): string => `${topic}.dead`;
+
 /** The request that creates a dead-letter topic, exempt from the rule for all topics. */
 export const lettersTopicOf = (name: string, partitions = 1): TopicRequest => ({
   name,

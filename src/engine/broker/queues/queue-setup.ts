@@ -20,6 +20,7 @@ import type { GroupMembers } from "../groups/group-members.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import {
+  defaultLettersOf,
   defaultLettersRefusal,
   lettersRefusal,
   type MayUse,
@@ -43,7 +44,7 @@ export interface QueueRequest {
 /** The settings with which a queue loses no job, whatever the retention of its topic. */
 export const safeSettingsOf = (topic: string): Partial<QueueSettings> => ({
   isRetaining: true,
-  deadLetter: `${topic}.dead`,
+  deadLetter: defaultLettersOf(topic),
 });
 
 /** What a request says about losing jobs. The monitor warns only of losses that nobody has chosen. */

@@ -12,6 +12,7 @@ export async function passGaps(
   topic: Topic,
   partition: number,
   search: FloorSearch,
+  onFailure: (error: Error) => undefined,
 ): Promise<void> {
   const { segments } = log;
   const { stamp } = compaction;
@@ -28,8 +29,8 @@ export async function passGaps(
   if (dropToBytes === 0 && !afterGaps.some(([from]) => isOld(from))) return;
   // It counts what stays, so the bytes of a later gap count as deleted from here on.
   for (const [from, to] of afterGaps.toReversed()) {
-    // If a read fails, the search stops at the gap. The log reader reports the error itself.
-    const counted = bytesBetween(log, topic.id, partition, from, to).catch(() => undefined);
+    // If a read fails, the search stops at the gap.
+    const counted = bytesBetween(log, topic.id, partition, from, to).catch(onFailure);
     const bytes = await term.after(counted);
     if (bytes === undefined || compaction.stamp !== stamp) return;
     bytesBelow -= bytes;

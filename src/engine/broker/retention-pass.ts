@@ -316,7 +316,7 @@ export class RetentionPass {
     const term = this.#replica.leadership.term();
     const passAll = async (): Promise<Result<undefined, Refusal>> => {
       for (const { topic, partition, search } of pass.atGaps.splice(0)) {
-        await term.after(passGaps(term, this.#replica, topic, partition, search));
+        await term.after(passGaps(term, this.#replica, topic, partition, search, failing(pass)));
         pass.walk.add(search);
       }
       return succeed(undefined);
@@ -369,7 +369,7 @@ export class RetentionPass {
       pass.isWaiting = false;
     };
     step.then(goOn, (error: Error) => {
-      pass.failure ??= refuse("not_ready", error.message);
+      failing(pass)(error);
       pass.walk.skipSegment();
       goOn();
     });
@@ -457,6 +457,13 @@ export class RetentionPass {
     });
   }
 }
+
+/** Notes the first failed read of a pass. */
+const failing =
+  (pass: Pass) =>
+  ({ message }: Error): undefined => {
+    pass.failure ??= refuse("not_ready", message);
+  };
 
 /** Creates the retention search for a partition's new start offset. It begins at the current start offset, and ends before `keptOffset`. */
 const searchOf = (

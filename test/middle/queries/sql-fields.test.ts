@@ -276,8 +276,15 @@ test.each([
   ["select value from odd", /field_value for the field, or _value for the column/],
   ["select odd from orders", /such as 1 and "n\/a", which have no common type/],
   ["select fee, b'10' from orders order by id", /with a constant bit string/],
-  ["select value->'id' from orders order by 1", /JSON would be sorted/],
-  ["select max(columns('^odd$')) from orders", /JSON would be sorted/],
+  ["select value->'id' from orders order by 1", /JSON would be ordered/],
+  ["select max(columns('^odd$')) from orders", /JSON would be ordered/],
+  [
+    "select 1 from orders where json_extract(value, 'id') < value->'price'",
+    /JSON would be ordered/,
+  ],
+  ["select list_sort(list(value->'id')) from orders", /JSON would be ordered/],
+  ["select max((value->'price', id)) from orders", /JSON would be ordered/],
+  ["select max(json_extract_string(value, '$.price')) from orders", /would make text of a number/],
   ["select sum(fee) from orders", /Strings stay text, as in fee/],
   ["select id from orders order by fee", /ordered as text\. Write to_number\(fee\)/],
   ["select id from orders order by value->>'fee'", /ordered as text\. Write to_number\(value->>/],
@@ -359,7 +366,6 @@ test.each([
   "select n from fees order by (F) collate nocase",
   "select median(F) from fees",
   "select list_max([code, F]) from fees",
-  "select max(x) from (select lag(code, 1, F) over () as x from fees)",
   "select arg_max(n, F) from fees",
   "select greatest('50', F) from fees",
   "select list(n order by F) from fees",
@@ -388,6 +394,8 @@ test.each([
   "select min(frost) from fees",
   "select min(rate) from fees",
   "select max(value->>'at') from autumn",
+  "select 1 from autumn where value->>'at' > '2024-10-27T02:30:00+02:00'",
+  "select 1 from orders where value->>'seen' > '2024-05-01'",
 ])("%s is refused too", async (statement) => {
   expect((await sql(statement)).message).toContain("ordered as text");
 });
@@ -414,6 +422,25 @@ test.each([
     "select fee from fees where n < 1e999 and not isnan('inf'::float) order by n",
     [["100.00"], ["9.50"]],
   ],
+  ["select count(*) from autumn where value->>'at' >= '2024-10-27T02:40'", [[10]]],
+  ["select n from fees where value->'n' > 1 and json_extract(value, '$.n') < 2.5", [[2]]],
+  [
+    "select json_extract_string(value, '$.n'), lag(fee, 1, 0) over (order by n) from fees order by n",
+    [
+      ["1", "0"],
+      ["2", "100.00"],
+    ],
+  ],
+  ["select fee, regexp_extract(code, '(.)-', ['a']).a from fees where n > 1", [["9.50", "a"]]],
+  [
+    "select n, json_group_array(n), hamming(fee, fee) from fees group by n, fee order by all",
+    [
+      [1, [1], 0],
+      [2, [2], 0],
+    ],
+  ],
+  ["select count(*) from (from autumn using sample 3)", [[3]]],
+  ["select count(*) from autumn using sample 100 percent", [[41]]],
   ["select n from fees order by lpad(fee, 8, '0')", [[2], [1]]],
   ["select left(value->>'at', 10) from autumn group by 1 order by 1", [["2024-10-27"]]],
   ["select arg_max(fee, n), max(deep.code), max(length(fee)) from fees", [["9.50", "b", 6]]],

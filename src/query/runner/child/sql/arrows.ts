@@ -3,17 +3,20 @@
 
 import { written } from "../../../../base/lib/text/sql-name.ts";
 import { absent, mayLack } from "./absent.ts";
-import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf } from "./field-types.ts";
+import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf, TIMES } from "./field-types.ts";
 import type { Macros } from "./functions.ts";
 import type { TableLoader } from "./load.ts";
 import { misleadingIn } from "./misleading.ts";
 import type { Arrow, Path } from "./needs.ts";
 import { KIND, type Shape } from "./shape.ts";
-import { type Node, replace } from "./tree.ts";
+import { callOf, constant, literalOf, type Node, replace } from "./tree.ts";
 import { exact, hasLongFraction, pathOf, spelled } from "./view.ts";
 
 /** Tells the long fractions that are strings for a moment. It is a code point that no text should have. */
 const MARK = "\ufdd0";
+
+/** The beginning of a time in ISO 8601, up to its seconds. */
+const TIME_PREFIX = /^\d{4}(?:-\d\d){0,2}(?:T\d\d(?::\d\d){0,2})?$/;
 
 /** Replaces each arrow of a statement by the call of a macro that reads its path. Throws `Refused`. */
 export function typeArrows(tables: readonly TableLoader[], macros: Macros): void {
@@ -24,7 +27,7 @@ export function typeArrows(tables: readonly TableLoader[], macros: Macros): void
 }
 
 function readerOf(
-  { value, path, isCast }: Arrow,
+  { value, path, isCast, bounds }: Arrow,
   tables: readonly TableLoader[],
   macros: Macros,
 ): Node {
@@ -52,6 +55,13 @@ function readerOf(
   const text = `json_extract_string(${json}, ${pathOf(path)})`;
   const findings = shapes.flatMap((shape) => misleadingIn(type ?? "JSON", shape, name));
   const reading = (sql: string): Node => macros.callOf(sql, value, "VARCHAR", findings);
+  const isInOrder =
+    (all.kinds & ~KIND.empty & ~TIMES) === 0 &&
+    bounds.length > 0 &&
+    bounds.every((bound) => TIME_PREFIX.test(literalOf(bound, "STRING") ?? ""));
+  // Fractions of any length compare rightly with such a bound, and the check of orders lets a `substr` pass.
+  if (isInOrder && findings.length > 0)
+    return callOf("substr", reading(text), constant("INTEGER", "1"));
   if (isAsText)
     return reading(
       isLong ? `regexp_replace(${text}, '"${MARK}([^"]*)"|^${MARK}', '\\1', 'g')` : text,

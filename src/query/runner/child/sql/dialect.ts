@@ -112,9 +112,10 @@ export function adapt(statement: Node): void {
       replace(item, callOf("day_of", item));
 }
 
-/** The path of a `->>` that has no type, if it is a constant without a wildcard. */
+/** The path of a `->>` that has no type, or of its function, if it is a constant without a wildcard. */
 function loosePathOf(node: Node): string | undefined {
-  const path = functionOf(node) === "->>" ? argumentsOf(node)[1]?.literal?.text : undefined;
+  const isArrow = /^(?:->>|json_extract_string)$/.test(functionOf(node));
+  const path = isArrow ? argumentsOf(node)[1]?.literal?.text : undefined;
   return path?.includes("*") ? undefined : path;
 }
 
@@ -131,6 +132,7 @@ export function looseArrowsIn(statement: Node): readonly LooseArrows[] {
 
 /** Whether an arrow looks like one that has a type. */
 export const readsValue = (arrow: Node): boolean =>
+  functionOf(arrow) === "->>" &&
   folded(argumentsOf(arrow)[0]?.column_names?.at(-1) ?? "") === "value";
 
 /** Makes those of the arrows fail at a number that pass a test and are not cast: their author expects a number. */

@@ -25,7 +25,8 @@ export type Scalars = Pick<
 >;
 
 const NUMBERS = KIND.integer | KIND.fraction | KIND.exponent;
-const TIMES = KIND.date | KIND.time | KIND.nanos;
+/** The kinds of strings in ISO 8601. */
+export const TIMES = KIND.date | KIND.time | KIND.nanos;
 /** The kinds that JSON writes as strings. */
 export const STRINGS = KIND.text | KIND.empty | KIND.infinite | TIMES;
 /** The kinds that contain other values. */

@@ -64,7 +64,7 @@ const MACROS = [
     error('This is a struct or a list, and no longer the JSON of its record: write x.key or unnest(x), or begin the path at value'), x)`,
   `json_of(x) as if(typeof(x) in ('BLOB', 'VARCHAR'), if(json_valid(text_of(x)), text_of(x), null), to_json(not_struct(x))::varchar)`,
   `no_number(x, path) as if(json_type(x, path) in ('BIGINT', 'UBIGINT', 'DOUBLE'),
-    error('This ->> would make text of a number: cast its result, or name the field and use unnest for a list'),
+    error('This ->> or json_extract_string would make text of a number: cast its result, or name the field and use unnest for a list'),
     json_extract_string(x, path))`,
 ];
 

@@ -1,7 +1,7 @@
 // Finds in a syntax tree which topics a statement reads, and what of their records. DuckDB alone knows the scope of a name, so
 // each name counts for every topic, unless a table qualifies it. A name too many only loads a column too many.
 
-import { isResult, type Role, roleOf } from "./roles.ts";
+import { comparedBy, isResult, type Role, roleOf } from "./roles.ts";
 import { definitionOf, named, scopesOf, sourcesIn } from "./scopes.ts";
 import { argumentsOf, folded, functionOf, invalid, literalOf, type Node, walk } from "./tree.ts";
 
@@ -28,6 +28,8 @@ export interface Arrow {
   readonly value: Node;
   readonly path: Path;
   readonly isCast: boolean;
+  /** What it is compared with. */
+  readonly bounds: readonly Node[];
 }
 
 /** What a statement needs of one topic. */
@@ -176,7 +178,8 @@ class NameReader {
     const direct = sources.every((source) => this.#topicAt.has(source)) ? sources : [];
     const topics = direct.flatMap((source) => this.#topicsIn(source));
     const isCast = /^(?:cast|count)$/.test(roleOf(node, around) ?? "");
-    const arrow = { node, value, path: steps.flat() as Path, isCast };
+    const bounds = comparedBy(around.at(-1)).filter((operand) => operand !== node);
+    const arrow = { node, value, path: steps.flat() as Path, isCast, bounds };
     for (const topic of topics.length > 0 ? topics : this.topics.values()) topic.arrows.push(arrow);
     for (const part of [...parts, value]) this.#taken.add(part);
   }

@@ -37,7 +37,7 @@ interface Bound {
   readonly comparison?: string;
   readonly null_order?: string;
   readonly qname?: { readonly path: readonly string[] };
-  readonly return_type?: { readonly type_info?: { readonly alias?: string } };
+  readonly return_type?: object;
   readonly expression?: Bound;
   readonly children?: readonly Bound[];
   readonly left?: Bound;
@@ -48,17 +48,19 @@ interface Bound {
 /** This collation changes no order. */
 const MARK = "posix";
 
-const SORTS = /min|max|sort|grade_up|least|greatest|median|quantile|percentile/i;
+const SORTS =
+  /(?<![a-z])(?:arg)?(?:min|max)(?![a-z])|sort|grade_up|least|greatest|median|quantile|percentile/i;
 const BY_SIZE = /^COMPARE_(?:LESS|GREATER|(?:NOT_)?BETWEEN)/;
 /** What these make of a text is another text, and no longer its number or time. */
-const MAKES_TEXT = /^(?:substr(?:ing)?|left|right|lpad|regexp_extract|md5|sha\d+)$/;
+const MAKES_TEXT =
+  /^(?:substr(?:ing)?|left|right|lpad|printf|format|regexp_extract|md5|sha\d+|json_(?:group_)?(?:array|object))$/;
 const TEXT_TYPE = /^(?:(?:n?var|bp)?char|text|string)$/i;
 
 /** Whether the text of a statement has any word or sign that orders. */
 export const mayOrder = (sql: string): boolean =>
   SORTS.test(sql) || /order by|between|[^->][<>]/i.test(sql);
 
-/** Yields the suspects that a bound statement orders. Throws `Refused` if it sorts JSON. */
+/** Yields the suspects that a bound statement orders. Throws `Refused` if it orders JSON. */
 export function* orderedAmong<One extends Suspect>(
   database: Database,
   statement: Node,
@@ -85,16 +87,12 @@ function markedText(database: Database, statement: Node, suspects: readonly Susp
   const nodes: Node[] = [];
   walk(copy, (node) => nodes.push(node));
   for (const node of nodes.reverse()) {
-    const isText =
-      MAKES_TEXT.test(functionOf(node)) || TEXT_TYPE.test(node.type_expr?.type_name ?? "");
-    const type = isText ? "VARCHAR" : calls.find(({ isCall }) => isCall(node))?.type;
-    if (type !== undefined) {
+    const type = isNewText(node) ? "VARCHAR" : calls.find(({ isCall }) => isCall(node))?.type;
+    if (type === undefined) simplify(node);
+    else {
       const structure = constant("STRING", JSON.stringify(type));
       replace(node, callOf("from_json", callOf("to_json", node), structure));
     }
-    // The statement's own collation would replace the mark.
-    if (node.class === "COLLATE") replace(node, node.child ?? {});
-    mergeAlternatives(node);
   }
   const columns = sources.filter((source) => "table" in source);
   const tables = Array.from(
@@ -111,14 +109,19 @@ function markedText(database: Database, statement: Node, suspects: readonly Susp
   return tables.length === 0 ? sql : `with ${tables} from (${sql})`;
 }
 
-/** A list, `lag` and `lead` take the type of their first value alone, and `coalesce` the mark of any. */
-function mergeAlternatives(node: Node): void {
-  const [name, operands] = [functionOf(node), argumentsOf(node)];
-  const steps = /^(?:lag|lead)$/.test(name) ? operands.slice(1, 2) : [];
-  const children = operands.filter((operand) => !steps.includes(operand));
-  if (!/^(?:lag|lead|list_value)$/.test(name) || children.length < 2) return;
-  const merged = { class: "OPERATOR", type: "OPERATOR_COALESCE", children };
-  node.arguments = [merged, ...steps].map((expression) => ({ name: "", expression }));
+/** With a list of names, `regexp_extract` makes a struct. */
+const isNewText = (node: Node): boolean =>
+  TEXT_TYPE.test(node.type_expr?.type_name ?? "") ||
+  (MAKES_TEXT.test(functionOf(node)) && functionOf(argumentsOf(node)[2]) !== "list_value");
+
+/** Rewrites what would lose a mark, or is slow to bind, into another expression of its type. */
+function simplify(node: Node): void {
+  const [name, children] = [functionOf(node), [...argumentsOf(node)]];
+  if (node.class === "COLLATE") replace(node, node.child ?? {});
+  if (name === "json_of") replace(node, callOf("to_json", ...children));
+  // A list takes the type of its first item alone.
+  if (name === "list_value" && children.length > 1)
+    replace(node, callOf(name, { class: "OPERATOR", type: "OPERATOR_COALESCE", children }));
 }
 
 function withMark(type: Structure, keys: readonly string[]): Structure {
@@ -138,22 +141,20 @@ function ordersMark(database: Database, sql: string): boolean {
     throw invalid(
       "Cannot check the order of texts in a statement with a constant bit string, or an integer of over 38 digits",
     );
-  let isFound = false;
-  const plan: Bound = JSON.parse(json, (_, part) => {
-    if (typeof part !== "object" || part === null) return part;
-    const sorted = sortedBy(part);
-    if (sorted.some(({ return_type: type }) => type?.type_info?.alias === "JSON"))
-      throw invalid(
-        "JSON would be sorted as text, with its quotes: cast it to a number, or read its string with ->>'$'",
-      );
-    isFound ||= [...sorted, ...comparedBy(part)].some(({ return_type: type = {} }) =>
-      JSON.stringify(type).includes(`"collation":"${MARK}"`),
-    );
-    return part;
-  });
+  const plan: Bound = JSON.parse(json);
   if (plan.error_message !== undefined) throw invalid(plan.error_message);
-  return isFound;
+  const types = JSON.stringify(orderedIn(plan).map(({ return_type: type }) => type));
+  if (types.includes('"alias":"JSON"'))
+    throw invalid(
+      "JSON would be ordered as text, with its quotes: cast it to a number, or to varchar for the order of texts, or read its string with ->>'$'",
+    );
+  return types.includes(`"collation":"${MARK}"`);
 }
+
+const orderedIn = (part: unknown): readonly Bound[] =>
+  typeof part === "object" && part !== null
+    ? [...sortedBy(part), ...comparedBy(part), ...Object.values(part).flatMap(orderedIn)]
+    : [];
 
 /** The values that a part sorts, or of which it chooses the least or the greatest. */
 function sortedBy({

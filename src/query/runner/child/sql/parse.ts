@@ -68,7 +68,11 @@ export function parse(database: Database, { sql, params }: SqlRequest): Node {
 
 /** The text of a statement. */
 export function textOf(database: Database, node: Node): string {
-  const tree = JSON.stringify({ error: false, statements: [{ node }] });
+  // DuckDB takes no integer for a double.
+  const tree = JSON.stringify({ error: false, statements: [{ node }] }).replace(
+    /("sample_rate":-?\d+|"type":\{"id":"DOUBLE"[^{}]*\},"is_null":false,"value":\d+)(?=[,}])/g,
+    "$1.0",
+  );
   const [row] = database.rows(`select json_deserialize_sql(${stringOf(tree)}::json)`);
   return row?.[0] ?? "";
 }

@@ -394,7 +394,7 @@ test.each([
   "select min(frost) from fees",
   "select min(rate) from fees",
   "select max(value->>'at') from autumn",
-  "select 1 from autumn where value->>'at' > '2024-10-27T02:30:00+02:00'",
+  "select 1 from autumn where value->>'at' > '2024-10-27T02:30'",
   "select 1 from orders where value->>'seen' > '2024-05-01'",
 ])("%s is refused too", async (statement) => {
   expect((await sql(statement)).message).toContain("ordered as text");
@@ -422,7 +422,10 @@ test.each([
     "select fee from fees where n < 1e999 and not isnan('inf'::float) order by n",
     [["100.00"], ["9.50"]],
   ],
-  ["select count(*) from autumn where value->>'at' >= '2024-10-27T02:40'", [[10]]],
+  ["select count(*) from autumn where value->>'at' >= '2024-10-27'", [[41]]],
+  ["select id from orders where value->'price' > 10 and value->'price' > 9.5 and id = 1", [[1]]],
+  ["select value->'price' = 11, value->'price' > 0.5 from orders where id = 1", [[false, true]]],
+  ["select max(json_extract_string(fees, 0)), max(fees->>1) from fees", [["9", "10"]]],
   ["select n from fees where value->'n' > 1 and json_extract(value, '$.n') < 2.5", [[2]]],
   [
     "select json_extract_string(value, '$.n'), lag(fee, 1, 0) over (order by n) from fees order by n",

@@ -15,8 +15,8 @@ import { exact, hasLongFraction, pathOf, spelled } from "./view.ts";
 /** Tells the long fractions that are strings for a moment. It is a code point that no text should have. */
 const MARK = "\ufdd0";
 
-/** The beginning of a time in ISO 8601, up to its seconds. */
-const TIME_PREFIX = /^\d{4}(?:-\d\d){0,2}(?:T\d\d(?::\d\d){0,2})?$/;
+/** A year, a month or a day in ISO 8601. */
+const DATE_PREFIX = /^\d{4}(?:-\d\d){0,2}$/;
 
 /** Replaces each arrow of a statement by the call of a macro that reads its path. Throws `Refused`. */
 export function typeArrows(tables: readonly TableLoader[], macros: Macros): void {
@@ -58,8 +58,8 @@ function readerOf(
   const isInOrder =
     (all.kinds & ~KIND.empty & ~TIMES) === 0 &&
     bounds.length > 0 &&
-    bounds.every((bound) => TIME_PREFIX.test(literalOf(bound, "STRING") ?? ""));
-  // Fractions of any length compare rightly with such a bound, and the check of orders lets a `substr` pass.
+    bounds.every((bound) => DATE_PREFIX.test(literalOf(bound, "STRING") ?? ""));
+  // Such a bound meets only the dates as they are written, and the check of orders lets a `substr` pass.
   if (isInOrder && findings.length > 0)
     return callOf("substr", reading(text), constant("INTEGER", "1"));
   if (isAsText)

@@ -50,7 +50,7 @@ const MACROS = [
     (unit, x, zone) as system.main.date_part(unit, local_time(x, if(lower(unit) = 'epoch', 'UTC', zone)))`,
   `unixepoch(x) as floor(epoch(time_of(x)))::bigint, () as floor(epoch(now()))::bigint`,
   `is_coarse(x) as regexp_matches(typeof(x), '^(U?(TINY|SMALL|BIG|HUGE)?INT(EGER)?|DECIMAL.*,(1?[0-7]|8|9)[)])$')`,
-  `is_text(x) as typeof(x) = 'VARCHAR'`,
+  `is_text(x) as typeof(x) in ('VARCHAR', 'JSON')`,
   `is_date(x) as typeof(x) = 'DATE'`,
   `is_json(x) as typeof(x) = 'JSON'`,
   `as_decimal(x) as x::decimal(38, 18)`,
@@ -63,7 +63,7 @@ const MACROS = [
   `not_struct(x) as if(regexp_matches(typeof(x), 'STRUCT\\(|TIME.*\\]'),
     error('This is a struct or a list, and no longer the JSON of its record: write x.key or unnest(x), or begin the path at value'), x)`,
   `json_of(x) as if(typeof(x) in ('BLOB', 'VARCHAR'), if(json_valid(text_of(x)), text_of(x), null), to_json(not_struct(x))::varchar)`,
-  `no_number(x, path) as if(json_type(x, path) in ('BIGINT', 'UBIGINT', 'DOUBLE'),
+  `no_number(x, path) as if(json_type(json_extract(x, path)) in ('BIGINT', 'UBIGINT', 'DOUBLE'),
     error('This ->> or json_extract_string would make text of a number: cast its result, or name the field and use unnest for a list'),
     json_extract_string(x, path))`,
 ];

@@ -109,7 +109,7 @@ export const isConversion = (node: Node | undefined): boolean =>
 /** The text of a constant of this kind. */
 export const literalOf = (
   node: Node | null | undefined,
-  kind: "STRING" | "INTEGER",
+  kind: "STRING" | "INTEGER" | "NUMERIC",
 ): string | undefined => (node?.literal?.kind === kind ? (node.literal.text ?? "") : undefined);
 
 /** Makes a constant. */

@@ -4,12 +4,12 @@
 
 import { assert } from "../lib/assert.ts";
 
+export { TOPIC_PARTITIONS_DEFAULT } from "../model/record.ts";
+
 /** Maximum length of a topic's name in characters: that of Kafka, whose tools build long names. */
 export const NAME_CHARS_MAX = 249;
 /** Maximum length of a consumer group's or namespace's name in characters: room for a topic's name with a short prefix. */
 export const LABEL_CHARS_MAX = 255;
-/** Number of partitions of a topic that is created without a partition count: enough parallel consumers for one machine. */
-export const TOPIC_PARTITIONS_DEFAULT = 8;
 /** Maximum number of topics of a node: the node keeps metadata of every topic in memory. */
 export const TOPICS_MAX = 10_000;
 /** Maximum number of partitions of all topics together: each takes a few hundred bytes of memory. */

@@ -14,6 +14,8 @@ import { DamagedRecords } from "../lib/fatal.ts";
  * topic id × this limit + partition number.
  */
 export const PARTITIONS_PER_TOPIC_MAX = 256;
+/** Number of partitions of a topic that is created without a partition count: enough parallel consumers for one machine. */
+export const TOPIC_PARTITIONS_DEFAULT = 8;
 
 /** Flag: the record has a timestamp delta, in milliseconds from the timestamp of its chunk (batch). */
 export const RECORD_HAS_DELTA = 1;

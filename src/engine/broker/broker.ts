@@ -198,7 +198,6 @@ export class Broker {
         });
         later(() => {
           queues.tick();
-          this.deletions.unusedLetters.tick();
           this.firings.tick();
         });
         later(() => {

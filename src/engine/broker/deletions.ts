@@ -11,7 +11,6 @@ import {
   UNLIMITED,
 } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
-import { UnusedLetters } from "./queues/unused-letters.ts";
 import type { RetentionPass } from "./retention-pass.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 
@@ -24,23 +23,17 @@ interface Dependencies {
 
 /** Deletes records on request, in topics of either mode. */
 export class Deletions {
-  readonly unusedLetters: UnusedLetters;
   readonly #deps: Dependencies;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
-    this.unusedLetters = new UnusedLetters(deps.replica, deps.controls);
   }
 
   /** Deletes a topic. */
   deleteTopic(wanted: Pick<Topic, "id" | "name">): ReturnType<Controls["deleteTopic"]> {
     const { replica, controls, rocket } = this.#deps;
     const topic = replica.state.byId(wanted.id);
-    if (topic?.mode !== "rocket")
-      return controls.deleteTopic(wanted).then((deleted) => {
-        if (deleted.ok) this.unusedLetters.topicDeleted(wanted.name);
-        return deleted;
-      });
+    if (topic?.mode !== "rocket") return controls.deleteTopic(wanted);
     // The records of a rocket topic are not in the log, so they are counted first.
     const deletedRecords = rocket.recordsOf(topic);
     return controls

@@ -59,6 +59,8 @@ export interface BrokerTuning {
   readonly retentionStepBytes: number;
   /** Maximum number of partition start offsets that one log entry raises. */
   readonly floorsPerEntryMax: number;
+  /** How long an unused dead-letter topic outlives its last queue. */
+  readonly unusedLettersMs: number;
   /** Milliseconds between two searches for a start offset in packs: of one partition, and of any two. */
   readonly packedSearchAgainMs: number;
   readonly packedSearchPauseMs: number;
@@ -297,6 +299,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   partitionsPerStepMax: 2000,
   retentionStepBytes: 512 << 10,
   floorsPerEntryMax: 1000,
+  unusedLettersMs: 60_000,
   packedSearchAgainMs: 60_000,
   packedSearchPauseMs: 300,
   packedSearchesMax: 16,

@@ -148,6 +148,8 @@ export class QueueTable {
   readonly #settlements: Settlements;
   /** Called when a command has changed or deleted a queue, in the middle of its entry. */
   onChange: (queue: Queue) => void = () => undefined;
+  /** Called after that if it has deleted the queue. */
+  onDelete: (queue: Queue) => void = () => undefined;
   /** Called when a topic has more readable records, in the middle of their entry. */
   onRecords: (topicId: number) => void = () => undefined;
 
@@ -317,6 +319,7 @@ export class QueueTable {
     this.#countKeyed(queue, -1);
     this.#forgotten.push(tracked.drain());
     this.onChange(queue);
+    this.onDelete(queue);
   }
 
   /** Deletes all work queues of a topic. */

@@ -156,6 +156,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   transaction_aborted:
     "Aborted a Kafka transaction that its producer had not ended, and fenced the producer",
   unknown_frame: "Received a message of an unknown kind from another thread",
+  unused_topic_deleted: "Deleted an unused dead-letter topic whose queues are gone",
   waiting_for_peers: "Waiting for the other nodes to form a cluster",
   watch_cut_off: "Closed a watch of keys because its client stopped reading",
 };

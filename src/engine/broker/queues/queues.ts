@@ -74,6 +74,7 @@ import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
 import { Stalls } from "./stalls.ts";
 import { QueueSweeper } from "./sweeper.ts";
+import { UnusedLetters } from "./unused-letters.ts";
 import {
   type Leased,
   type LeaseRequest,
@@ -122,6 +123,7 @@ export class Queues {
   readonly #search: JobSearch;
   readonly #kept: KeptJobs;
   readonly #deleted: DeletedLetters;
+  readonly #unused: UnusedLetters;
   readonly #setup: QueueSetup;
 
   constructor(
@@ -164,6 +166,7 @@ export class Queues {
     this.stalls = new Stalls(watched, tuning);
     const deleted = new DeletedLetters(replica, this.#search);
     this.#deleted = deleted;
+    this.#unused = new UnusedLetters(replica, controls, tuning);
     this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, deleted }, tuning);
     this.firingRetries = new FiringRetries(replica, changes, grace);
     this.#settling = new Settling(replica, this.#changes, deadLetters, grace);
@@ -521,6 +524,7 @@ export class Queues {
     this.#sweeper.tick();
     this.#kept.tick();
     this.#deleted.tick();
+    this.#unused.tick();
     this.#counts.tick();
     this.#replica.state.queues.sweep(this.#tuning.queueStepJobsMax);
   }

@@ -1,51 +1,58 @@
-// Deletes the default dead-letter topic of a deleted topic if nobody has used it. A program that makes queues on throwaway topics
-// would otherwise reach the limit of topics. It waits first, because a program that deletes both itself expects to find both.
+// Deletes the default dead-letter topic of a deleted queue if nobody has used it. A program that makes queues on throwaway topics
+// would otherwise reach the limit of topics. It waits first, because a program that deletes it too expects to find it.
 
 import { succeed } from "../../../base/lib/result.ts";
+import { TOPIC_PARTITIONS_DEFAULT } from "../../../base/model/record.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { type Topic, type TopicsState, UNLIMITED } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
+import type { BrokerTuning } from "../tuning.ts";
 import { defaultLettersOf } from "./dead-letter-topic.ts";
 
-const WAIT_MS = 60_000;
-
-/** Only the leader that has deleted a topic knows of it, so a change of leader can leave a dead-letter topic behind. */
+/** Every node notes the deletions of queues in its memory, and the one that leads when they are due acts on them. */
 export class UnusedLetters {
   readonly #replica: Replica;
-  readonly #controls: Controls;
-  /** By the name of the deleted topic, and earliest first. */
-  readonly #waiting = new Map<string, { readonly letters: Topic; readonly dueMs: number }>();
+  readonly #controls: Pick<Controls, "submit">;
+  /** When each topic is due, earliest first. */
+  readonly #waiting = new Map<Topic, number>();
   #isBusy = false;
 
-  constructor(replica: Replica, controls: Controls) {
+  constructor(replica: Replica, controls: Pick<Controls, "submit">, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#controls = controls;
-  }
-
-  topicDeleted(name: string): void {
-    const { state, clock } = this.#replica;
-    const letters = state.byName(defaultLettersOf(name));
-    this.#waiting.delete(name);
-    if (letters) this.#waiting.set(name, { letters, dueMs: clock.monotonicMs() + WAIT_MS });
+    const { state, clock } = replica;
+    state.queues.onDelete = ({ topicName, settings: { deadLetter } }) => {
+      const letters = state.byName(deadLetter);
+      if (letters === undefined || deadLetter !== defaultLettersOf(topicName)) return;
+      this.#waiting.delete(letters);
+      this.#waiting.set(letters, clock.monotonicMs() + tuning.unusedLettersMs);
+    };
   }
 
   /** Takes the due topics one at a time, so that they leave room for the changes of clients. */
   tick(): void {
-    if (this.#waiting.size === 0 || this.#isBusy) return;
-    const { state, clock } = this.#replica;
-    const [next] = this.#waiting;
-    if (next === undefined || next[1].dueMs > clock.monotonicMs()) return;
-    const [name, { letters }] = next;
-    const done = succeed(undefined);
-    this.#waiting.delete(name);
+    if (this.#waiting.size === 0) return;
+    const { state, clock, isLeading } = this.#replica;
+    for (const [letters, dueMs] of this.#waiting) {
+      if (this.#isBusy || dueMs > clock.monotonicMs()) return;
+      this.#waiting.delete(letters);
+      if (isLeading && state.byId(letters.id) === letters) this.#delete(letters);
+    }
+  }
+
+  #delete(letters: Topic): void {
+    const { state, logger } = this.#replica;
     this.#isBusy = true;
     void this.#controls
       .submit(() => {
-        if (state.byName(name) || !isUnused(state, letters)) return { answer: done };
+        if (!isUnused(state, letters)) return { answer: succeed(false) };
         letters.isBeingDeleted = true;
-        return { commands: [{ kind: "topicDeleted", topicId: letters.id }], outcome: () => done };
+        const command = { kind: "topicDeleted", topicId: letters.id } as const;
+        return { commands: [command], outcome: () => succeed(true) };
       })
-      .then(() => {
+      .then((deleted) => {
+        if (deleted.ok && deleted.value)
+          logger.info("unused_topic_deleted", { topic: letters.name });
         this.#isBusy = false;
         this.tick();
       });
@@ -56,6 +63,7 @@ export class UnusedLetters {
 const isUnused = (state: TopicsState, topic: Topic): boolean =>
   state.byId(topic.id) === topic &&
   topic.mode === "sealed" &&
+  topic.partitions === TOPIC_PARTITIONS_DEFAULT &&
   topic.reservedOffset.every((offset) => offset === 0) &&
   topic.rule.ttlMs === UNLIMITED &&
   topic.rule.maxBytes === UNLIMITED &&

@@ -7,9 +7,9 @@ import { SimNode, simDisk } from "../../../support/sim/node.ts";
 const addQueue = (node, topic, settings = {}) =>
   node.good(node.broker.queues.set({ topic, group: "q", from: "earliest", settings }));
 
-function throwAway(node, name) {
+function throwAway(node, name, partitions = 8) {
   node.topic(name);
-  node.good(node.broker.createTopic(lettersTopicOf(`${name}.dead`)));
+  node.good(node.broker.createTopic(lettersTopicOf(`${name}.dead`, partitions)));
   addQueue(node, name, safeSettingsOf(name));
   node.good(node.broker.deletions.deleteTopic(node.broker.topic(name)));
 }
@@ -31,12 +31,21 @@ test("unused dead-letter topics go a minute after their topics, also for a resta
   expect(namesAfter(node.restarted(), 0)).toEqual([]);
 });
 
+test("one that a user has made stays, and so does one that no deleted queue has named", () => {
+  const node = SimNode.ready(simDisk());
+  throwAway(node, "a", 12);
+  node.topic("b");
+  node.good(node.broker.createTopic(lettersTopicOf("b.dead", 8)));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("b")));
+
+  expect(namesAfter(node, 60_000)).toEqual(["a.dead", "b.dead"]);
+});
+
 const idOf = (node) => node.broker.topic("a.dead").id;
 
 test.each([
   ["has a record", (node) => node.produce(idOf(node), "letter")],
   ["has a queue", (node) => addQueue(node, "a.dead")],
-  ["has its topic again", (node) => node.topic("a")],
   [
     "has a retention rule",
     (node) => node.good(node.broker.controls.setRetention({ topic: "a.dead", ttlMs: 3_600_000 })),
@@ -52,7 +61,7 @@ test.each([
     "was created anew",
     (node) => {
       node.good(node.broker.deletions.deleteTopic(node.broker.topic("a.dead")));
-      node.good(node.broker.createTopic(lettersTopicOf("a.dead")));
+      node.good(node.broker.createTopic(lettersTopicOf("a.dead", 8)));
     },
   ],
   [

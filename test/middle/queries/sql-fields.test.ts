@@ -424,6 +424,10 @@ test.each([
   ],
   ["select count(*) from autumn where value->>'at' >= '2024-10-27'", [[41]]],
   ["select id from orders where value->'price' > 10 and value->'price' > 9.5 and id = 1", [[1]]],
+  [
+    "select '1e-20'::json > 0, '1e25'::json > 1, '1e20'::json between 0.5 and 1e30, '9007199254740993'::json = 9007199254740992",
+    [[true, true, true, false]],
+  ],
   ["select value->'price' = 11, value->'price' > 0.5 from orders where id = 1", [[false, true]]],
   ["select max(json_extract_string(fees, 0)), max(fees->>1) from fees", [["9", "10"]]],
   ["select n from fees where value->'n' > 1 and json_extract(value, '$.n') < 2.5", [[2]]],

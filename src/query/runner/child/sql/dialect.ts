@@ -146,8 +146,9 @@ export function guardArrows(statement: Node, test: (arrow: Node) => boolean): vo
 
 /** By the constants of a comparison: the types of its other side that would round or cut one of the two, and a type that does not. */
 const WIDENINGS = [
-  { kind: "INTEGER", constant: /^-?\d{1,19}$/, test: "is_text", cast: "as_decimal" },
-  { kind: "NUMERIC", constant: /^-?\d{0,19}\.\d{1,18}$/, test: "is_json", cast: "as_decimal" },
+  { kind: "INTEGER", constant: /^-?\d{16,19}$/, test: "is_text", cast: "as_decimal" },
+  { kind: "INTEGER", constant: /^-?\d{1,15}$/, test: "is_text", cast: "as_double" },
+  { kind: "NUMERIC", constant: /\d/, test: "is_json", cast: "as_double" },
   { kind: "STRING", constant: /^\d{4}-.*\d:\d/, test: "is_date", cast: "as_time" },
   { kind: "STRING", constant: /^-?\d*\.\d{1,18}$/, test: "is_coarse", cast: "as_decimal" },
 ] as const;

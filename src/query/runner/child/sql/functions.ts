@@ -54,6 +54,7 @@ const MACROS = [
   `is_date(x) as typeof(x) = 'DATE'`,
   `is_json(x) as typeof(x) = 'JSON'`,
   `as_decimal(x) as x::decimal(38, 18)`,
+  `as_double(x) as x::double`,
   `as_time(x) as x::timestamptz`,
   `unquoted(x) as if(x::varchar ^@ '"', json_extract_string(x::varchar, '$'), x::varchar)`,
   `day_of(x) as cast_to_type(x, day_type(x))`,

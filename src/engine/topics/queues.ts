@@ -148,8 +148,8 @@ export class QueueTable {
   readonly #settlements: Settlements;
   /** Called when a command has changed or deleted a queue, in the middle of its entry. */
   onChange: (queue: Queue) => void = () => undefined;
-  /** Called after that if it has deleted the queue. */
-  onDelete: (queue: Queue) => void = () => undefined;
+  /** Called before a command deletes a queue or replaces its settings. */
+  onSettingsEnd: (queue: Queue) => void = () => undefined;
   /** Called when a topic has more readable records, in the middle of their entry. */
   onRecords: (topicId: number) => void = () => undefined;
 
@@ -293,6 +293,7 @@ export class QueueTable {
     const { queueId, topicId, group, settings } = command;
     const known = this.#byId.get(queueId);
     if (known !== undefined) {
+      this.onSettingsEnd(known);
       known.settings = settings;
       // A key may have been resumed.
       known.tracked.unhideAll();
@@ -311,6 +312,7 @@ export class QueueTable {
   delete(queueId: number): void {
     const queue = this.#byId.get(queueId);
     if (queue === undefined) return;
+    this.onSettingsEnd(queue);
     const { id, topicId, group, tracked } = queue;
     this.#byId.delete(id);
     const ofTopic = this.#byName.get(topicId);
@@ -319,7 +321,6 @@ export class QueueTable {
     this.#countKeyed(queue, -1);
     this.#forgotten.push(tracked.drain());
     this.onChange(queue);
-    this.onDelete(queue);
   }
 
   /** Deletes all work queues of a topic. */

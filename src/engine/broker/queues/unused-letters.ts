@@ -1,4 +1,4 @@
-// Deletes the default dead-letter topic of a deleted queue if nobody has used it. A program that makes queues on throwaway topics
+// Deletes the default dead-letter topic that has lost its queues, if nobody has used it. A program that makes queues on throwaway topics
 // would otherwise reach the limit of topics. It waits first, because a program that deletes it too expects to find it.
 
 import { succeed } from "../../../base/lib/result.ts";
@@ -9,7 +9,7 @@ import type { Controls } from "../controls.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { defaultLettersOf } from "./dead-letter-topic.ts";
 
-/** Every node notes the deletions of queues in its memory, and the one that leads when they are due acts on them. */
+/** Every node notes in its memory which topics may have lost a queue, and the one that leads when they are due acts on them. */
 export class UnusedLetters {
   readonly #replica: Replica;
   readonly #controls: Pick<Controls, "submit">;
@@ -21,7 +21,7 @@ export class UnusedLetters {
     this.#replica = replica;
     this.#controls = controls;
     const { state, clock } = replica;
-    state.queues.onDelete = ({ topicName, settings: { deadLetter } }) => {
+    state.queues.onSettingsEnd = ({ topicName, settings: { deadLetter } }) => {
       const letters = state.byName(deadLetter);
       if (letters === undefined || deadLetter !== defaultLettersOf(topicName)) return;
       this.#waiting.delete(letters);
@@ -36,7 +36,7 @@ export class UnusedLetters {
     for (const [letters, dueMs] of this.#waiting) {
       if (this.#isBusy || dueMs > clock.monotonicMs()) return;
       this.#waiting.delete(letters);
-      if (isLeading && state.byId(letters.id) === letters) this.#delete(letters);
+      if (isLeading && isUnused(state, letters)) this.#delete(letters);
     }
   }
 

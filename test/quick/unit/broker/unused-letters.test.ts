@@ -41,6 +41,18 @@ test("one that a user has made stays, and so does one that no deleted queue has 
   expect(namesAfter(node, 60_000)).toEqual(["a.dead", "b.dead"]);
 });
 
+test("one goes when its queue has chosen none, but not for another change of settings", () => {
+  const node = SimNode.ready(simDisk());
+  node.topic("a");
+  node.good(node.broker.createTopic(lettersTopicOf("a.dead", 8)));
+  addQueue(node, "a", safeSettingsOf("a"));
+
+  addQueue(node, "a", { leaseMs: 1000 });
+  expect(namesAfter(node, 60_000)).toEqual(["a", "a.dead"]);
+  addQueue(node, "a", { deadLetter: "" });
+  expect(namesAfter(node, 60_000)).toEqual(["a"]);
+});
+
 const idOf = (node) => node.broker.topic("a.dead").id;
 
 test.each([

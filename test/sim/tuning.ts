@@ -217,6 +217,8 @@ const BROKER: Choices<BrokerTuning> = {
   backlogBytes: [0, 1000],
   advertiseAgainMs: [0, 1000],
   withdrawAfterMs: [0],
+  // The simulated queues name their dead-letter topic, so they have no default one.
+  unusedLettersMs: [],
   heardMs: [],
   timeMarkBytesMin: [],
   timeMarksMax: [],

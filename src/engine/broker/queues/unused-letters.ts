@@ -13,8 +13,8 @@ import { defaultLettersOf } from "./dead-letter-topic.ts";
 export class UnusedLetters {
   readonly #replica: Replica;
   readonly #controls: Pick<Controls, "submit">;
-  /** When each topic is due, earliest first. */
-  readonly #waiting = new Map<Topic, number>();
+  /** When each topic is due, by its id and earliest first. */
+  readonly #waiting = new Map<number, number>();
   #isBusy = false;
 
   constructor(replica: Replica, controls: Pick<Controls, "submit">, tuning: BrokerTuning) {
@@ -24,8 +24,8 @@ export class UnusedLetters {
     state.queues.onSettingsEnd = ({ topicName, settings: { deadLetter } }) => {
       const letters = state.byName(deadLetter);
       if (letters === undefined || deadLetter !== defaultLettersOf(topicName)) return;
-      this.#waiting.delete(letters);
-      this.#waiting.set(letters, clock.monotonicMs() + tuning.unusedLettersMs);
+      this.#waiting.delete(letters.id);
+      this.#waiting.set(letters.id, clock.monotonicMs() + tuning.unusedLettersMs);
     };
   }
 
@@ -33,10 +33,11 @@ export class UnusedLetters {
   tick(): void {
     if (this.#waiting.size === 0) return;
     const { state, clock, isLeading } = this.#replica;
-    for (const [letters, dueMs] of this.#waiting) {
+    for (const [id, dueMs] of this.#waiting) {
       if (this.#isBusy || dueMs > clock.monotonicMs()) return;
-      this.#waiting.delete(letters);
-      if (isLeading && isUnused(state, letters)) this.#delete(letters);
+      this.#waiting.delete(id);
+      const letters = state.byId(id);
+      if (isLeading && letters && isUnused(state, letters)) this.#delete(letters);
     }
   }
 

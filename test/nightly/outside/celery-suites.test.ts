@@ -37,15 +37,27 @@ const SUITES = [
   },
 ];
 
-/** Two tests send a task right behind a broadcast, which it can overtake. This makes them wait for the worker's reply, on both brokers. */
-function awaitRevokes(file: string): void {
-  const text = readFileSync(file, "utf8");
-  const waiting = text.replaceAll(
+/** The races in Celery's tests, each with the text that ends it on both brokers. */
+const RACES = [
+  // Two tests send a task right behind a broadcast, which it can overtake.
+  [
     "result.revoke_by_stamped_headers(",
     "assert manager.app.control.revoke_by_stamped_headers(reply=True, limit=1, timeout=10, ",
-  );
-  expect(waiting).not.toBe(text);
-  writeFileSync(file, waiting);
+  ],
+  // One resets its flag after the send, when the worker may have set it already.
+  [
+    "res = non_replaced_task.delay()\n        assertion_result = False",
+    "assertion_result = False\n        res = non_replaced_task.delay()",
+  ],
+];
+
+function endRaces(file: string): void {
+  let text = readFileSync(file, "utf8");
+  for (const [racing, safe] of RACES) {
+    expect(text).toContain(racing);
+    text = text.replaceAll(racing, safe);
+  }
+  writeFileSync(file, text);
 }
 
 const packages = await celeryPackages();
@@ -60,7 +72,7 @@ for (const { name, words, shares, least } of SUITES)
       if (!existsSync(archive))
         await $`${python} -m pip download -q --no-deps --no-binary ${name} -d ${packages} ${pin}`.quiet();
       await $`tar xf ${archive} --strip-components=1`.cwd(folder);
-      if (name === "celery") awaitRevokes(join(folder, "t/integration/test_tasks.py"));
+      if (name === "celery") endRaces(join(folder, "t/integration/test_tasks.py"));
       const PYTHONPATH = await pathWithWheel(folder, packages);
       // Also for the workers that tests start. Many tests run only if the backend's URL begins with "redis".
       writeFileSync(

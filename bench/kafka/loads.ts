@@ -51,7 +51,7 @@ export interface Load {
 
 const SMALL = { bytes: 100, records: 1_500_000 };
 const LARGE = { bytes: 1000, records: 300_000 };
-/** Each round must fill a segment, or chance decides whether a node's compression of it is counted. */
+/** The warm-up must fill the segment with the last load's zeros, or this load pays for compressing it. */
 const PACKED = { bytes: 1000, records: 500_000, codec: "zstd" } as const;
 
 /** Writes to 1,000 partitions. A burst reaches about 400 of them, so most batches have one record. */

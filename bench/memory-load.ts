@@ -15,6 +15,8 @@ import { mibByOwner, startLimited } from "./memory/limited.ts";
 import { sendLargest, startNeighbours } from "./memory/neighbours.ts";
 import { OWNERS, usedOf } from "./memory/owners.ts";
 
+const FILLS_MAX = 4;
+
 const text = (fallback: string) => ({ type: "string", default: fallback }) as const;
 const { values } = parseArgs({
   options: { mib: text("512"), nodes: text("1"), seed: text("1"), disk: text("auto") },
@@ -91,10 +93,14 @@ const names = Object.keys(OWNERS)
 for (const name of names)
   await fill(name, (await filledPart()) + (2 + random.below(12)) / 100, Date.now() + 10_000);
 await report("in turn");
-await Promise.all(names.map((name) => fill(name, 0.999)));
-for (let i = 0; i < 10; i++)
-  await Promise.all(names.filter((name) => i === 0 || name !== "delayed").map(add));
-assert((await filledPart()) > 0.99, "The pool is not full");
+// The pool grows when the process returns garbage, which can happen just after it was full.
+let fills = 0;
+do {
+  assert(fills++ < FILLS_MAX, "The pool is not full");
+  await Promise.all(names.map((name) => fill(name, 0.999)));
+  for (let i = 0; i < 10; i++)
+    await Promise.all(names.filter((name) => i === 0 || name !== "delayed").map(add));
+} while ((await filledPart()) <= 0.99);
 await report(`together ${JSON.stringify(stored)}`);
 
 const backup = call(node.url, "/admin/backup").then(async (reply) => {

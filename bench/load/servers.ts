@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { WorkTarget } from "../../src/tools/load/mod.ts";
+import { freePorts } from "../../test/support/process/network.ts";
 import { megabytesOf, threadMs } from "./proc.ts";
 
 const READY_MS_MAX = 60_000;
@@ -34,17 +35,8 @@ export function killAtExit(child: Bun.Subprocess): void {
   void child.exited.then(() => children.delete(child));
 }
 
-/** Finds a free port. If another process takes it before the server does, the start of the server fails with an error. */
-export function freePort(): number {
-  const listener = Bun.listen({
-    port: 0,
-    hostname: "127.0.0.1",
-    socket: { data: () => undefined },
-  });
-  const { port } = listener;
-  listener.stop(true);
-  return port;
-}
+/** Finds a free port that no outgoing connection takes while a server starts. */
+export const freePort = (): number => freePorts("127.0.0.1", 1)[0]!;
 
 // The data directory must be on a real disk: in tmpfs, a sync costs nothing.
 const { BENCH_DIR = tmpdir() } = process.env;

@@ -6,7 +6,7 @@ import { rmSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { metrics } from "../test/support/process/node-client.ts";
 import { scratchDirectory } from "./load/servers.ts";
-import { crowds, fillPool } from "./memory/crowds.ts";
+import { crowds, fillPool, routesOf } from "./memory/crowds.ts";
 import { storeLargest } from "./memory/largest.ts";
 import { startLimited } from "./memory/limited.ts";
 
@@ -22,6 +22,8 @@ const env = { RF_MEMORY_BYTES: `${values.mib}MiB`, RF_HTTP_THREADS: values.threa
 
 try {
   await using node = await startLimited(Number(values.mib), { dataDir, wrapper: [], env });
+  // Beside a full pool, the node may refuse so large a reply.
+  const routes = await routesOf(node);
   await storeLargest(node);
   for (const state of ["empty", "full"]) {
     if (state === "full") await fillPool(node);
@@ -29,6 +31,7 @@ try {
     for await (const { name, wanted, replies, largestReplyBytes, peakMib, ms } of crowds(
       node,
       new RegExp(values.only),
+      routes,
     )) {
       highestMib = Math.max(highestMib, peakMib);
       const odd = wanted === undefined || wanted in replies ? "" : `, none with ${wanted}`;

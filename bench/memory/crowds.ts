@@ -113,11 +113,19 @@ function kafkaRequests(): [string, Buffer, number][] {
   ];
 }
 
+type Routes = Record<string, Record<string, { operationId: string; requestBody?: object }>>;
+
+/** The paths of a node's OpenAPI document. */
+export async function routesOf(node: Limited): Promise<Routes> {
+  const reply = await call(node.url, "/openapi.json");
+  const text = await reply.text();
+  assert.equal(reply.status, 200, text);
+  return JSON.parse(text).paths;
+}
+
 /** Yields the outcome of each crowd whose name matches. The node needs the data of `storeLargest`. */
-export async function* crowds(node: Limited, only = /./): AsyncGenerator<Crowd> {
-  const { paths } = (await (await call(node.url, "/openapi.json")).json()) as {
-    paths: Record<string, Record<string, { operationId: string; requestBody?: object }>>;
-  };
+export async function* crowds(node: Limited, only = /./, routes?: Routes): AsyncGenerator<Crowd> {
+  const paths = routes ?? (await routesOf(node));
   const largest = await largestRequests();
   const runs: [string, number | undefined, () => ReturnType<typeof httpCrowd>][] = [];
   for (const [template, operations] of Object.entries(paths))

@@ -156,9 +156,10 @@ export async function* crowds(node: Limited, only = /./, routes?: Routes): Async
 export async function fillPool(limited: Limited): Promise<void> {
   // The node closes a connection after ten idle minutes, and the crowds can take longer.
   const node = { ...limited, kafka: await limited.connect() };
-  for (const owner of [OWNERS["keys"], OWNERS["timers"]] as Owner[]) {
-    await owner.prepare?.(node);
+  const owners = [OWNERS["keys"], OWNERS["timers"]] as Owner[];
+  // A full pool refuses new topics.
+  for (const owner of owners) await owner.prepare?.(node);
+  for (const owner of owners)
     for (let round = 0; round * 1000 < owner.most && (await owner.add(node, round)) > 0; )
       round += 1;
-  }
 }

@@ -5,15 +5,15 @@ import { bulk } from "./parts/bulk.ts";
 import { group, producer, scopedTransactions, transactions } from "./parts/kafka.ts";
 import { keys } from "./parts/keys.ts";
 import type { Part } from "./parts/part.ts";
-import { orderedQueue, queue } from "./parts/queues.ts";
+import { lossyQueue, orderedQueue, queue } from "./parts/queues.ts";
 import { repeats } from "./parts/repeats.ts";
 import { schedules } from "./parts/schedules.ts";
-import { compacted, settings, topics } from "./parts/topics.ts";
+import { compacted, expired, settings, topics } from "./parts/topics.ts";
 import type { Session } from "./session.ts";
 
 const PARTS: Readonly<Record<string, Part>> = {
   ...{ topics, settings, compacted, keys, repeats, queue, orderedQueue, schedules },
-  ...{ producer, transactions, scopedTransactions, group, bulk },
+  ...{ producer, transactions, scopedTransactions, group, bulk, expired, lossyQueue },
 };
 const ROUNDS = ["early", "late"] as const;
 

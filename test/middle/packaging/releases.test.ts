@@ -90,6 +90,8 @@ let currentCommands: ReturnType<typeof commandNames> | undefined;
 
 for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
   describe.if(release.isBuilt)(`release ${release.version}`, () => {
+    /** Release 0.10.0 has dropped some names, so only its predecessors are excused for them. */
+    const isOld = Bun.semver.order(release.version, "0.10.0") < 0;
     let folder: string;
     let clean: () => void;
     let names: Readonly<Record<"http" | "metrics", readonly string[]>>;
@@ -145,7 +147,7 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
         expect(await reply.json()).toMatchObject({ offset: 0, duplicate });
       }
       expectAll(
-        names.http.filter((name) => !dropped.test(name) && !unlisted.test(name)),
+        names.http.filter((name) => !(isOld && (dropped.test(name) || unlisted.test(name)))),
         await httpNames(current.url),
         "post /broker/commit body application/json $.group",
       );
@@ -162,7 +164,7 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
 
     test("every setting, command and flag still exists", async () => {
       // A node refuses that setting by name. The names of the manual's pages are no interface.
-      const dropped = /^RF_COMPAT$|^ayder docs \w/;
+      const dropped = isOld ? /^RF_COMPAT$|^ayder docs \w/ : /^ayder docs \w/;
       currentCommands ??= commandNames(program);
       expectAll(
         (await commandNames(release.program)).filter((name) => !dropped.test(name)),

@@ -6,7 +6,7 @@ import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { runCommand, startNode, waitUntil } from "../../support/process/node.ts";
 import { RELEASES } from "../../support/process/releases.ts";
 
-const LAST = RELEASES.find(({ version }) => version === "0.9.0")!;
+const OLD = RELEASES.find(({ version }) => version === "0.9.0")!;
 const QUEUE = { topic: "jobs", group: "q" };
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 let directory = temporaryDirectory();
@@ -116,11 +116,11 @@ test("a queue that has chosen neither loses its jobs, and is not warned beforeha
   await node.client.refused(node.client.get("/broker/topics/jobs.dead"), "topic_not_found");
 });
 
-test.if(LAST.isBuilt)(
+test.if(OLD.isBuilt)(
   "stored queues stay as they are, and the commands of their problems make them safe",
   async () => {
     {
-      await using old = await startNode({ dataDir: directory.path, program: LAST.program });
+      await using old = await startNode({ dataDir: directory.path, program: OLD.program });
       const env = { AYDER_URL: old.url, AYDER_TOKEN: "dev" };
       for (const command of [
         "topics create jobs",
@@ -130,7 +130,7 @@ test.if(LAST.isBuilt)(
         "queue create jobs q",
         "queue create mail q --retain --dead-letter mail.dead",
       ])
-        expect((await runCommand(command.split(" "), { env, program: LAST.program })).code).toBe(0);
+        expect((await runCommand(command.split(" "), { env, program: OLD.program })).code).toBe(0);
     }
     await using node = await start();
     expect((await node.put("jobs")).json).toMatchObject({ retain: false, dead_letter: null });

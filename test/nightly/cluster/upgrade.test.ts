@@ -187,8 +187,9 @@ for (const release of RELEASES)
       expect(again.isAlive()).toBe(true);
     },
   );
+// Later releases cannot be pinned below level 8.
 for (const { version, program, isBuilt, featureLevel } of RELEASES)
-  test.if(isBuilt)(
+  test.if(isBuilt && featureLevel <= 8)(
     `a node refuses the peers of ${version} below level 8 or 0.9.0, and names both ways`,
     async () => {
       await using cluster = await makeCluster();

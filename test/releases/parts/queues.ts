@@ -105,3 +105,17 @@ export const orderedQueue: Part<string> = {
     return { blocked, freed: await leaseJobs(node, topic) };
   },
 };
+
+/** A queue whose owner has chosen to let it lose jobs. A later change of its settings must keep that choice. */
+export const lossyQueue: Part = {
+  since: "0.10.0",
+  async write(node, topic) {
+    await create(node, topic, { retain: false, dead_letter: null });
+    await push(node, topic, "ready");
+  },
+  read: status,
+  async use(node, topic) {
+    await node.put(pathOf(topic), { mode: "queue", max_attempts: 3 });
+    return { status: await status(node, topic), ready: await leaseJobs(node, topic) };
+  },
+};

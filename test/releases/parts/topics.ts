@@ -1,6 +1,7 @@
 // Topics with every kind of record, their retention and settings, and the offsets of groups.
 
 import { batchesIn } from "../../support/kafka-batch.ts";
+import { waitUntil } from "../../support/process/node.ts";
 import { fetchCommitted } from "../committed.ts";
 import { HOUR_MS, pick, type Session } from "../session.ts";
 import type { Part } from "./part.ts";
@@ -130,4 +131,29 @@ export const compacted: Part = {
   },
   read: async (node, name) =>
     Object.fromEntries((await node.records(name)).map((record) => [record.key_b64, record])),
+};
+
+/** Retention has deleted the offsets up to 2, which is a loss for a reader. `delete-before` has deleted 3 and 4, which is none. */
+export const expired: Part = {
+  since: "0.10.0",
+  async write(node, topic) {
+    const produce = `/broker/topics/${topic}/produce-ndjson`;
+    await node.ask("/broker/topics", { name: topic, partitions: 1 });
+    await node.ask(produce, "a\nb\nc");
+    await node.ask("/broker/retention", { topic, ttl_ms: 1 });
+    await waitUntil("retention has deleted the records", async () => {
+      const { partition_details } = await node.ask(`/broker/topics/${topic}`);
+      return partition_details[0].start_offset === 3 || undefined;
+    });
+    await node.ask("/broker/retention", { topic, ttl_ms: 1000 * HOUR_MS });
+    await node.ask(produce, "d\ne\nf");
+    await node.ask("/broker/delete-before", { topic, partition: 0, before_offset: 5 });
+  },
+  async read(node, topic) {
+    const from = async (offset: number) => {
+      const reply = await node.send(`/broker/consume/${topic}/reader/0?offset=${offset}`);
+      return pick(await reply.json(), "error", "lost_from", "lost_to", "first_offset", "messages");
+    };
+    return { lost: await from(1), deleted: await from(3) };
+  },
 };

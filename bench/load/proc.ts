@@ -1,6 +1,6 @@
 // Reads the children, memory and processor time of a process from `/proc`.
 
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 
 const procFile = (pid: number, name: string): string => {
   try {
@@ -29,3 +29,15 @@ export const familyMs = (pid: number): number =>
   familyOf(pid)
     .flatMap((one) => procFile(one, "stat").split(") ")[1]?.split(" ").slice(11, 15) ?? [])
     .reduce((sum, ticks) => sum + 10 * Number(ticks), 0);
+
+/** Starts to measure the processor time of all threads of some processes. @returns a function for the microseconds since. */
+export function startCpuClock(pids: readonly number[]): () => number {
+  const read = (): [string, number][] =>
+    pids.flatMap((pid) =>
+      readdirSync(`/proc/${pid}/task`).map((id): [string, number] => [id, threadMs(pid, id)]),
+    );
+  // By thread, because a sum would fall when an idle thread ends.
+  const before = new Map(read());
+  return () =>
+    read().reduce((sum, [id, ms]) => sum + 1000 * Math.max(0, ms - (before.get(id) ?? 0)), 0);
+}

@@ -43,6 +43,10 @@ export const TINY_RUNS = {
     ["growth.ts --name transactional --no-targets"],
     [`load/run.ts --duration 1s --warmup 0s --binary ${BINARY}`],
     ["micro/run.ts --tiny"],
+    [
+      `reads/run.ts --rounds 1 --seconds 0.02 --live-seconds 0.2 --scale 0.02 --binary ${BINARY}`,
+      programs("cc"),
+    ],
   ],
   memory: [
     ["large-node.ts --seconds 1 --gib 0.01", missingNamespace],
@@ -68,6 +72,7 @@ export const TINY_RUNS = {
     ],
     [`kafka/disk.ts --mb 1 --wait 0 --binary ${BINARY}`, missingForKafka],
     ["peers/run.ts --rounds 1 --seconds 2 --in-flight 8", missingPeers],
+    [`rivals/run.ts ${BRIEF} --warm 0.1 --scale 0.05 --binary ${BINARY}`, programs("cc")],
   ],
   clients: [
     [`client.ts ${BRIEF}`, missingRedis],

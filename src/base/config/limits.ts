@@ -82,9 +82,13 @@ export const LINES_KEEP_ALIVE_MS = 4000;
 /** Most partitions for which every server-sent event of a tail (streaming read) has an id. The id lists all offsets, about 8 bytes each. */
 export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail (streaming read) is sent: large enough for throughput, small enough for each reader's memory. */
-export const TAIL_PIECE_BYTES = 131_072;
+export const TAIL_PIECE_BYTES = 262_144;
+/** Most clients that get a shared chunk in one turn. Each costs a system call. */
+export const FEED_TURN_CLIENTS = 64;
 /** Milliseconds that building replies for all consumers together may take in one pass of the event loop. */
 export const READ_PASS_MS = 1;
+/** About the bytes that a socket takes in a millisecond. Sending counts towards the time of a pass. */
+export const SENT_BYTES_PER_MS = 2_000_000;
 /** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
 export const READ_REST_MS = 6;
 /** Milliseconds that the turns of one class of readers may take in a pass of the event loop, and those of a class of idle ones. */

@@ -163,6 +163,7 @@ export class HttpServer implements NodeListener {
         return serving.authority;
       },
       ...(cluster ? waysToLeader(serving, { ...forwarding, wayTo }) : NO_WAYS),
+      restingFeeds: new Map(),
       stats: new HttpStats(trace ?? new LoopTrace()),
       waiters: new Waiters({ shares: serving.shares, alarms, errors, completions }),
       keepOpen: (request) => {

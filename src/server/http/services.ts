@@ -10,6 +10,7 @@ import type { BodyServices } from "./body/read-body.ts";
 import type { ErrorReplies } from "./errors.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
 import type { Rerouter } from "./forward/rerouter.ts";
+import type { FeedServices } from "./reply/feed.ts";
 import type { HttpStats } from "./stats.ts";
 import type { Waiters } from "./waiters.ts";
 
@@ -56,7 +57,7 @@ export interface RouteServices
 export type MetricsKind = "node" | "cluster";
 
 /** The objects that all HTTP routes share. */
-export interface HttpServices extends ServingDependencies, BodyServices {
+export interface HttpServices extends ServingDependencies, BodyServices, FeedServices {
   readonly logger: Logger;
   readonly version: string;
   /** Renders the Prometheus text of the node's metrics or of the cluster's, part by part. */

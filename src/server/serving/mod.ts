@@ -56,7 +56,12 @@ export {
   resultOf,
   type SetRead,
 } from "./pinned-topic.ts";
-export { type ReaderClass, readerClassFor, readerClassOf } from "./poll-scheduler.ts";
+export {
+  type PollClass,
+  type ReaderClass,
+  readerClassFor,
+  readerClassOf,
+} from "./poll-scheduler.ts";
 export { readChunk } from "./query-records.ts";
 export { setQueue } from "./queue-creation.ts";
 export { limitRanges } from "./range-limits.ts";

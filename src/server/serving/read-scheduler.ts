@@ -81,6 +81,12 @@ export class ReadScheduler {
     }
   }
 
+  /** Counts the time that the socket will take for a chunk. It follows in the same pass, and is as long as encoding the chunk. */
+  countSent(bytes: number): void {
+    this.#countPass();
+    this.#usedMs += bytes / limits.SENT_BYTES_PER_MS;
+  }
+
   #countPass(): void {
     if (this.#isPassCounted) return;
     this.#isPassCounted = true;

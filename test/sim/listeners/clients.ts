@@ -11,6 +11,7 @@ import { TAIL_TOPIC } from "./aborted-tail.ts";
 import type { EventLoop } from "./event-loop.ts";
 import { type HttpRequest, targetOf } from "./http-requests.ts";
 import type { KafkaRequest } from "./kafka-requests.ts";
+import { LIVE_TOPIC } from "./live-readers.ts";
 import type { Listeners } from "./node.ts";
 import { PASSED_TOPIC } from "./passed-reader.ts";
 import { type Facts, gather, type Values } from "./values.ts";
@@ -104,7 +105,7 @@ export class Clients {
     if (facts === undefined) return;
     this.succeeded += 1;
     const isReserved = (all: unknown[]) =>
-      [TAIL_TOPIC, WIDE_TOPIC, PASSED_TOPIC].some((topic) => all.includes(topic));
+      [TAIL_TOPIC, WIDE_TOPIC, PASSED_TOPIC, LIVE_TOPIC].some((topic) => all.includes(topic));
     if (!facts.values().some(isReserved)) this.#values.remember(facts);
   }
 

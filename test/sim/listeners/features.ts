@@ -7,6 +7,7 @@ import { COMPRESSION } from "../compression.ts";
 import type { Weights } from "../features.ts";
 import { SORTING } from "../sorting.ts";
 import type { HttpRequest } from "./http-requests.ts";
+import { LIVE_TOKEN } from "./live-readers.ts";
 import { configOf } from "./node.ts";
 import type { Teams } from "./team-rights.ts";
 import type { Values } from "./values.ts";
@@ -23,6 +24,8 @@ export const LISTENER_FEATURES = {
   tails: 0.3,
   /** Records of a group are deleted before the faults. It reads after them, and must learn exactly of its loss. */
   passed: 0.4,
+  /** Tails and watches join, stall, leave and lose their rights during the faults. See `live-readers.ts`. */
+  live: 0.5,
   autocreate: 0.7,
   codecs: 0.6,
   /** The nodes serve each batch in its own codec, and many batches can stay whole. */
@@ -66,12 +69,13 @@ export function featureOfApi(name: string): ListenerFeature {
 
 /** The configuration of a seed's nodes. */
 export const configFor = (
-  { autocreate, batches, hooks }: Weights<ListenerFeature>,
+  { autocreate, batches, hooks, live }: Weights<ListenerFeature>,
   teams: Teams | undefined,
 ): Config =>
   configOf({
     RF_AUTO_CREATE_TOPICS: autocreate > 0 ? "1" : "0",
     ...(batches > 0 && { RF_KAFKA_COMPRESSION: "producer" }),
+    ...(live > 0 && !teams && { RF_BEARER_TOKENS: `dev,${LIVE_TOKEN}` }),
     ...(teams && { ...teams.settings, RF_KAFKA_CONSUMER_SESSION_MS: "900000" }),
     ...(hooks > 0 && { RF_HOOKS: JSON.stringify(HOOKS) }),
   });

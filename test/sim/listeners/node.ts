@@ -59,6 +59,7 @@ export class Listeners {
   readonly #kafka: KafkaListener;
   readonly #monitor: Monitor;
   readonly #connections = new Set<Connection>();
+  readonly #restingFeeds = new Map();
   #broker: Broker | undefined;
 
   /** @param onFailure Gets the errors that a handler has thrown. */
@@ -92,6 +93,7 @@ export class Listeners {
       monitor: this.#monitor,
       async *metricsOf() {},
       forwarder: undefined,
+      restingFeeds: this.#restingFeeds,
       stats: new HttpStats(new LoopTrace()),
       waiters: new Waiters({ ...serving, errors }),
       arrivals: new Arrivals({ ...serving, keepAlive: () => undefined, hasValidToken: () => true }),
@@ -166,6 +168,7 @@ export class Listeners {
       "waiting writes": completions.waitingWrites + deadlines.size,
       "long polls": longPolls.polls,
       streams: longPolls.streams,
+      feeds: this.#restingFeeds.size,
     };
   }
 

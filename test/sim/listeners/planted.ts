@@ -8,6 +8,7 @@ import { Redrive } from "../../../src/engine/broker/queues/redrive.ts";
 import { Transactions } from "../../../src/engine/broker/transactions.ts";
 import { Leadership, type Term } from "../../../src/engine/replica/leader/leadership.ts";
 import { QueueTable } from "../../../src/engine/topics/queues.ts";
+import { TailSource } from "../../../src/server/http/reply/tail-stream.ts";
 import { BatchWriter } from "../../../src/server/kafka/batches/batch-writer.ts";
 import { Grant } from "../../../src/server/serving/mod.ts";
 import type { Findable } from "../search.ts";
@@ -20,6 +21,8 @@ const QUEUES = {
   queues: true,
   keys: true,
 };
+
+const LIVE = { live: true, teams: false, membership: false };
 
 /** `plant` plants a bug in all nodes, and returns the functions that remove it. */
 export const LISTENER_PLANTED = {
@@ -79,6 +82,26 @@ export const LISTENER_PLANTED = {
         },
       }),
     ],
+  },
+  /** Clients that stay behind go on from where the others are. */
+  fork_moves_along: {
+    violation: /A live reader moves/,
+    hint: 1,
+    features: LIVE,
+    plant: () => [
+      replace(TailSource.prototype, {
+        fork() {
+          return this;
+        },
+      }),
+    ],
+  },
+  /** Tails share a feed whatever their positions. */
+  place_without_offsets: {
+    violation: /A live reader moves/,
+    hint: 1,
+    features: LIVE,
+    plant: plantPlaceWithoutOffsets,
   },
 } satisfies Record<string, Findable<ListenerFeature> & { plant(): (() => void)[] }>;
 
@@ -153,6 +176,16 @@ function plantRepeatedSettlement(): (() => void)[] {
       },
     }),
   ];
+}
+
+function plantPlaceWithoutOffsets(): (() => void)[] {
+  const real = Object.getOwnPropertyDescriptor(TailSource.prototype, "place");
+  Object.defineProperty(TailSource.prototype, "place", {
+    get() {
+      return real.get.call(this)?.split(" ").toSpliced(5, 1).join(" ");
+    },
+  });
+  return [() => void Object.defineProperty(TailSource.prototype, "place", real)];
 }
 
 function plantSharedGroups(): (() => void)[] {

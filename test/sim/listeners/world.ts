@@ -25,6 +25,7 @@ import {
 } from "./features.ts";
 import { drawHttp, type HttpRequest, kindsOfRoute } from "./http-requests.ts";
 import { drawKafka, kindsOfApi } from "./kafka-requests.ts";
+import { startLiveReaders } from "./live-readers.ts";
 import { Listeners } from "./node.ts";
 import { connect, settleTeam } from "./other-team.ts";
 import { passReader } from "./passed-reader.ts";
@@ -106,8 +107,11 @@ export class ListenerWorld {
         const judgeWide = this.features.wide > 0 && this.#beginWide();
         const judge = this.features.tails > 0 && !this.#changesMembers && this.#beginTail();
         const judgePassed = this.features.passed > 0 && this.#beginPassed();
+        const isLive = this.features.live > 0 && !this.#teams && !this.#changesMembers;
+        const judgeLive = isLive && this.#beginLive();
         if (this.#teams) this.#stormBesideTeam(this.#teams);
         else this.#storm();
+        if (judgeLive) judgeLive();
         if (judge) judge();
         if (judgeWide && !this.#changesMembers) judgeWide();
         if (judgePassed && !this.#changesMembers) judgePassed();
@@ -266,6 +270,20 @@ export class ListenerWorld {
     const call = (request: HttpRequest) =>
       this.clients.call(this.#target(1), { ...request, token });
     const judge = waitFor(this, passReader(this.#prng.fork("passed"), call));
+    return () => {
+      this.#recover();
+      waitFor(this, judge());
+    };
+  }
+
+  /** Returns the judge of the live readers. */
+  #beginLive(): () => void {
+    const started = startLiveReaders(this.#prng.fork("live"), {
+      loop: this.#loop,
+      call: (request) => this.clients.call(this.#target(1), request),
+      anyNode: () => this.#target(0.6),
+    });
+    const judge = waitFor(this, started);
     return () => {
       this.#recover();
       waitFor(this, judge());

@@ -3,7 +3,7 @@
 import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { succeed } from "../../../base/lib/result.ts";
 import type { Outcome } from "../route.ts";
-import { StreamEnd } from "./live-stream.ts";
+import { StreamEnd } from "./stream-source.ts";
 
 /** The headers of a stream of Server-Sent Events. */
 export const EVENT_HEADERS = {

@@ -10,9 +10,10 @@ import type { QueueName } from "../../../engine/broker/mod.ts";
 import type { LeaseVisitor, ReplyReservation } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { bufferedReply } from "./buffered-reply.ts";
-import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
+import { type Encoding, RecordWriter } from "./record-writer.ts";
+import { reuseMemory } from "./reply-buffers.ts";
 
-/** The writer takes only ASCII as text. */
+/** JSON in which all other characters than ASCII are escaped. */
 const asciiJson = (value: object): string =>
   JSON.stringify(value).replace(
     /[^ -~]/g,
@@ -25,7 +26,7 @@ const membersOf = ({ topic, group }: QueueName): string => asciiJson({ topic, gr
 export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   readonly #services: HttpServices;
   readonly #scope: Scope;
-  readonly #writer = new RecordWriter();
+  readonly #writer: RecordWriter;
   /** The members that name each queue, if the reply has them. */
   readonly #names: Map<QueueName, string> | undefined;
   #count = 0;
@@ -41,17 +42,16 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     { encoding = "text", namesQueues }: { encoding: Encoding | undefined; namesQueues: boolean },
   ) {
     this.#names = namesQueues ? new Map() : undefined;
-    this.#writer.reset(0, encoding);
+    this.#writer = new RecordWriter(encoding);
     this.#services = services;
     this.#scope = scope;
     const shown = results === undefined ? "" : `"results":${asciiJson(results)},`;
-    this.#writer.text(`{"ok":true,${shown}"messages":[`);
+    this.#writer.out.text(`{"ok":true,${shown}"messages":[`);
   }
 
   message(
     {
       partition,
-      offset,
       attempt,
       lease,
       leasedUntilMs,
@@ -65,18 +65,19 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   ): void {
     const writer = this.#writer;
     if (this.#count > 0) writer.comma();
-    writer.ofPartition(partition).record(offset, cursor.timestampMs, cursor);
-    writer.member(`"attempt":${attempt},"lease":"${lease}","leased_until_ms":${leasedUntilMs}`);
-    if (timeoutMs !== undefined) writer.member(`"timeout_ms":${timeoutMs}`);
-    if (hasExpired) writer.member('"expired":true');
-    if (replacesFailed) writer.member('"replaces_failed":true');
-    if (isRedriven) writer.member('"redriven":true');
-    if (this.#names) writer.member(this.#names.getOrInsertComputed(queue, membersOf));
+    writer.partition = partition;
+    writer.record(cursor);
+    writer.members(`"attempt":${attempt},"lease":"${lease}","leased_until_ms":${leasedUntilMs}`);
+    if (timeoutMs !== undefined) writer.members(`"timeout_ms":${timeoutMs}`);
+    if (hasExpired) writer.members('"expired":true');
+    if (replacesFailed) writer.members('"replaces_failed":true');
+    if (isRedriven) writer.members('"redriven":true');
+    if (this.#names) writer.members(this.#names.getOrInsertComputed(queue, membersOf));
     this.#count += 1;
   }
 
   hasRoom(): boolean {
-    const [{ replyMemory }, { length }] = [this.#services, this.#writer];
+    const [{ replyMemory }, { length }] = [this.#services, this.#writer.out];
     if (length <= limits.SMALL_REPLY_BYTES) return true;
     this.#held ??= replyMemory.hold(this.#scope, 0, () => undefined);
     this.#held.add(length - this.#heldBytes);
@@ -90,21 +91,15 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
 
   /** Completes the JSON of the leased messages, and returns its bytes, or a streamed reply if they are many. */
   finish(rateLeft?: number): Result<Uint8Array | Response, Refusal> {
-    const writer = this.#writer;
+    const { out } = this.#writer;
     this.drop();
     const rate = rateLeft === undefined ? "" : `,"rate_left":${rateLeft}`;
-    writer.text(`],"count":${this.#count}${rate}}\n`);
+    out.text(`],"count":${this.#count}${rate}}\n`);
     const reply =
-      writer.length <= limits.SMALL_REPLY_BYTES
-        ? succeed(writer.copy())
-        : bufferedReply(
-            this.#services,
-            this.#scope,
-            [writer.take()],
-            "application/json",
-            reuseMemory,
-          );
-    endWriter(writer);
+      out.length <= limits.SMALL_REPLY_BYTES
+        ? succeed(out.copy())
+        : bufferedReply(this.#services, this.#scope, [out.take()], "application/json", reuseMemory);
+    out.end();
     return reply;
   }
 }

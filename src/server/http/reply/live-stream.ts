@@ -1,57 +1,21 @@
-// A streamed reply that continues until the client disconnects: a tail of a topic or a watch of keys. A chunk is built
-// only when the client is ready for it, so a slow client takes the memory of only one chunk. A client that stops reading
+// A streamed reply that continues until the client disconnects: a tail of a topic or a watch of keys. Its feed gives it a chunk
+// only when the client has taken the last one, so a slow client takes the memory of only one chunk. A client that stops reading
 // is disconnected, and can resume where it was.
 
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Claim, Permit, ReaderClass, ReplyReservation } from "../../serving/mod.ts";
+import type { Claim, Permit, ReplyReservation } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
+import { Feed, type FeedClient, type FeedServices } from "./feed.ts";
+import { memoryOf, reuseMemory } from "./reply-buffers.ts";
+import type { StreamEnd, StreamSource } from "./stream-source.ts";
 
-/** The end of a streamed reply, with the last bytes that tell the client the reason. */
-export class StreamEnd {
-  readonly last: Uint8Array;
-  /** Set if a regular end would pass for a complete reply. The connection is then closed without one. */
-  readonly isCut: boolean;
-
-  constructor(last: Uint8Array, isCut = false) {
-    this.last = last;
-    this.isCut = isCut;
-  }
-}
-
-/** The next output of a streamed reply: a chunk, the end, or undefined if there is nothing yet. `poll again`: no output yet, but more data to scan. */
-export type NextChunk = Uint8Array | StreamEnd | "poll again" | undefined;
-
-/** The source of a live stream's data: a tail of a topic or a watch of keys. */
-export interface StreamSource {
-  /** The bytes that open a stream without data yet: a client gets the HTTP headers only with the first body bytes. Undefined: it can wait. */
-  readonly hello: Uint8Array | undefined;
-  /** Set if `hello` must come before any data: it tells the client where a stream that starts "now" has started. */
-  readonly startsWithHello?: boolean;
-  /** The stream's last bytes, which tell the client why it ends. */
-  end(reason: string): StreamEnd;
-  /** Returns the next chunk of the stream. Each call scans a limited number of records, because the client may have disconnected. */
-  next(): Promise<NextChunk>;
-  /** Where the stream takes its turn when it is woken. By default among the narrow readers. */
-  readonly readerClass?: ReaderClass;
-  /** Milliseconds without data after which the stream sends a keep-alive. */
-  readonly keepAliveMs: number;
-  /** Returns the bytes of a keep-alive message for an idle stream. */
-  keepAlive(): Uint8Array;
-  /** Calls `wake` when `next` may have something to send. Returns a function that ends the subscription. */
-  subscribe(wake: () => void): () => void;
-  /** Called when the stream's client was disconnected because it read nothing for too long. */
-  cutOff(): void;
-}
-
-type Services = Pick<
-  HttpServices,
-  "alarms" | "lifecycle" | "replyMemory" | "longPolls" | "pollScheduler" | "permits"
->;
+type Services = FeedServices & Pick<HttpServices, "longPolls" | "permits">;
 type Controller = ReadableStreamDefaultController<Uint8Array>;
 
 /**
- * Starts a live stream (a tail of a topic or a watch of keys) to one client.
+ * Starts a live stream (a tail of a topic or a watch of keys) to one client. Whoever reads it must be done with a chunk before
+ * asking for the next, as Bun's server and the HTTP threads are: they have copied it by then.
  * @param claim The stream ends when its token expires or loses the right.
  */
 export function openStream(
@@ -60,123 +24,98 @@ export function openStream(
   source: StreamSource,
   claim: Claim,
 ): ReadableStream<Uint8Array> {
-  const stream = new LiveStream(services, scope, source, claim);
+  let stream: LiveStream;
   return new ReadableStream<Uint8Array>(
-    { pull: (controller) => stream.pull(controller), cancel: () => stream.close() },
-    // No read-ahead: each chunk of the stream is built only after the previous chunk was sent.
+    {
+      start: (controller) => {
+        stream = new LiveStream(services, scope, controller, claim);
+        stream.feed = new Feed(services, scope, source, [stream]);
+      },
+      pull: () => stream.pull(),
+      cancel: () => void stream.close(),
+    },
+    // No read-ahead: `pull` tells that the previous chunk was sent.
     { highWaterMark: 0 },
   );
 }
 
-class LiveStream {
+class LiveStream implements FeedClient {
+  feed: Feed | undefined;
+  isReady = false;
+  readonly expiresMs: number;
   readonly #services: Services;
   readonly #scope: Scope;
-  readonly #source: StreamSource;
-  readonly #expiresMs: number;
+  readonly #controller: Controller;
   readonly #permit: Permit;
   #isOpen = true;
-  #hasSent = false;
-  #wake: () => void = () => undefined;
-  #cancelStall: () => void = () => undefined;
-  /** The memory reservation for the chunk that the stream's client is reading. */
+  /** The chunk that the client is reading, if no other client has it. */
+  #own: Uint8Array | undefined;
+  /** The memory reservation for that chunk, or for the server's copy of a shared one. */
   #held: ReplyReservation | undefined;
+  #cancelStall: (() => void) | undefined;
 
-  constructor(services: Services, scope: Scope, source: StreamSource, claim: Claim) {
-    this.#expiresMs = claim.expiresMs ?? Infinity;
-    this.#permit = services.permits.hold(claim, () => this.#wake());
+  constructor(services: Services, scope: Scope, controller: Controller, claim: Claim) {
+    this.expiresMs = claim.expiresMs ?? Infinity;
+    this.#permit = services.permits.hold(claim, () => this.feed?.wake());
     this.#services = services;
-    this.#source = source;
     this.#scope = scope;
+    this.#controller = controller;
     services.longPolls.countStream(scope, 1);
   }
 
-  async pull(controller: Controller): Promise<void> {
-    this.#cancelStall();
-    this.#held?.release();
-    const source = this.#source;
-    if (!this.#hasSent && source.startsWithHello === true && source.hello)
-      return this.#send(controller, source.hello);
-    // The stream is also woken by changes that its client does not get. Such wake-ups must not delay the keep-alive.
-    const dueMs = performance.now() + source.keepAliveMs;
-    while (this.#isOpen) {
-      let next: NextChunk;
-      try {
-        const reason = Date.now() < this.#expiresMs ? this.#permit.refusal?.code : "token_expired";
-        next = reason === undefined ? await source.next() : source.end(reason);
-      } catch (error) {
-        // A stream that has failed is never cancelled, so nothing else would free its place.
-        this.close();
-        throw error;
-      }
-      if (!this.#isOpen) return;
-      if (next instanceof StreamEnd) {
-        if (next.last.length > 0) controller.enqueue(next.last);
-        this.close();
-        return next.isCut
-          ? controller.error(new Error("The reply is incomplete"))
-          : controller.close();
-      }
-      if (next instanceof Uint8Array) return this.#send(controller, next);
-      const leftMs = dueMs - performance.now();
-      if (leftMs <= 0) return this.#send(controller, source.keepAlive());
-      if (next === "poll again" || this.#permit.refusal !== undefined) continue;
-      if (!this.#hasSent && source.hello) return this.#send(controller, source.hello);
-      const validMs = Math.max(1, this.#expiresMs - Date.now());
-      const isWoken = await this.#wait(Math.min(leftMs, validMs));
-      if (!isWoken && leftMs < validMs && this.#isOpen)
-        return this.#send(controller, source.keepAlive());
-    }
+  get reasonToEnd(): string | undefined {
+    const isExpired = this.expiresMs !== Infinity && Date.now() >= this.expiresMs;
+    return isExpired ? "token_expired" : this.#permit.refusal?.code;
   }
 
-  close(): void {
-    if (!this.#isOpen) return;
+  pull(): void {
+    if (this.#own !== undefined) reuseMemory(this.#own);
+    this.#release();
+    this.isReady = true;
+    this.feed?.onReady(this);
+  }
+
+  send(chunk: Uint8Array, isOwn: boolean): void {
+    const { alarms, replyMemory } = this.#services;
+    this.isReady = false;
+    this.#own = isOwn ? chunk : undefined;
+    const bytes = isOwn ? memoryOf(chunk) : chunk.length;
+    this.#held = replyMemory.hold(this.#scope, bytes, this.#cutOff);
+    this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, this.#cutOff);
+    this.#controller.enqueue(chunk);
+  }
+
+  end({ last, isCut }: StreamEnd): void {
+    if (!this.close()) return;
+    if (last.length > 0) this.#controller.enqueue(last);
+    if (isCut) this.#controller.error(new Error("The reply is incomplete"));
+    else this.#controller.close();
+  }
+
+  fail(error: unknown): void {
+    if (this.close()) this.#controller.error(error);
+  }
+
+  /** Returns false if the stream was closed before. */
+  close(): boolean {
+    if (!this.#isOpen) return false;
     this.#isOpen = false;
     this.#permit.release();
     this.#services.longPolls.countStream(this.#scope, -1);
-    this.#cancelStall();
+    this.#release();
+    this.feed?.remove(this);
+    return true;
+  }
+
+  #release(): void {
+    this.#cancelStall?.();
     this.#held?.release();
-    this.#wake();
+    this.#own = this.#held = this.#cancelStall = undefined;
   }
 
-  #send(controller: Controller, piece: Uint8Array): void {
-    const { alarms, replyMemory } = this.#services;
-    this.#hasSent = true;
-    controller.enqueue(piece);
-    const cutOff = (): void => {
-      replyMemory.cutOff += 1;
-      this.#source.cutOff();
-      this.close();
-      controller.error(new Error("The client read nothing for too long"));
-    };
-    this.#held = replyMemory.hold(this.#scope, piece.length, cutOff);
-    this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, cutOff);
-  }
-
-  /** Waits until the stream's source may have something to send. Returns false when `leftMs` have passed instead. Resolves in a turn. */
-  #wait(leftMs: number): Promise<boolean> {
-    const { alarms, lifecycle, pollScheduler } = this.#services;
-    const { promise, resolve } = Promise.withResolvers<boolean>();
-    const ends: (() => void)[] = [];
-    const finish = (): void => {
-      for (const end of ends.splice(0)) end();
-    };
-    const expire = (): void => {
-      finish();
-      resolve(false);
-    };
-    this.#wake = () => {
-      if (ends.length === 0) return;
-      finish();
-      pollScheduler.enter(this.#source.readerClass ?? "narrow", () => resolve(true));
-    };
-    ends.push(
-      alarms.after(leftMs, () => {
-        const leave = pollScheduler.enter("idleNarrow", expire);
-        if (ends.length > 0) ends.push(leave);
-      }),
-      lifecycle.onStop(this.#wake),
-      this.#source.subscribe(this.#wake),
-    );
-    return promise;
-  }
+  readonly #cutOff = (): void => {
+    this.#services.replyMemory.cutOff += 1;
+    this.feed?.source.cutOff();
+    this.fail(new Error("The client read nothing for too long"));
+  };
 }

@@ -11,8 +11,9 @@ import { damageRefusal } from "../failures.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 import { bufferedReply } from "./buffered-reply.ts";
-import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
+import { type Encoding, RecordWriter } from "./record-writer.ts";
 import { bytesReply, withLogId } from "./replies.ts";
+import { reuseMemory } from "./reply-buffers.ts";
 
 const BEGINNING = '{"messages":[';
 
@@ -69,25 +70,26 @@ class JsonPage implements PageVisitor<Outcome> {
     this.#parts = parts;
     this.#endOf = endOf;
     this.#isKeysOnly = isKeysOnly;
-    this.#writer = new RecordWriter().reset(0, encoding);
+    this.#writer = new RecordWriter(encoding);
   }
 
   partition(partition: number): void {
-    this.#writer.ofPartition(partition);
+    this.#writer.partition = partition;
   }
 
   record(cursor: RecordCursor, index: number): void {
     const writer = this.#writer;
     if (index > 0) writer.comma();
-    else writer.text(BEGINNING);
+    else writer.out.text(BEGINNING);
     if (this.#isKeysOnly) writer.keyRecord(cursor);
-    else writer.record(cursor.offset, cursor.timestampMs, cursor);
+    else writer.record(cursor);
   }
 
   hasRoom(): boolean {
-    if (this.#writer.length < limits.CONSUME_STEP_BYTES) return true;
+    if (this.#writer.out.length < limits.CONSUME_STEP_BYTES) return true;
     const { replyMemory } = this.#services;
-    const piece = this.#writer.take();
+    const piece = this.#writer.out.take();
+    this.#services.reading.countSent(piece.length);
     this.#pieces.push(piece);
     this.#held ??= replyMemory.hold(this.#scope, 0, () => undefined);
     this.#held.add(piece.buffer.byteLength);
@@ -105,22 +107,23 @@ class JsonPage implements PageVisitor<Outcome> {
 
   finish(count: number): Outcome {
     const services = this.#services;
-    const writer = this.#writer;
-    if (count === 0) writer.text(BEGINNING);
+    const { out } = this.#writer;
+    if (count === 0) out.text(BEGINNING);
     const isTruncated = this.#parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
-    writer.text(`],"count":${count}${this.#endOf()},"truncated":${isTruncated}}\n`);
+    out.text(`],"count":${count}${this.#endOf()},"truncated":${isTruncated}}\n`);
+    services.reading.countSent(out.length);
     this.#held?.release();
     const reply =
-      this.#pieces.length === 0 && writer.length <= limits.SMALL_REPLY_BYTES
-        ? succeed(bytesReply(writer.view()))
+      this.#pieces.length === 0 && out.length <= limits.SMALL_REPLY_BYTES
+        ? succeed(bytesReply(out.view()))
         : bufferedReply(
             services,
             this.#scope,
-            [...this.#pieces, writer.take()],
+            [...this.#pieces, out.take()],
             "application/json",
             reuseMemory,
           );
-    endWriter(writer);
+    out.end();
     if (reply.ok) withLogId(reply.value, services.broker.logId);
     return reply;
   }

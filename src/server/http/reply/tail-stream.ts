@@ -1,12 +1,11 @@
 // Implements a tail: streams the records of one or all partitions of a topic as Server-Sent Events or as lines.
 
 import { limits } from "../../../base/config/mod.ts";
+import { assert } from "../../../base/lib/assert.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import type { ErrorCode, Refusal } from "../../../base/model/errors.ts";
-import { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { RecordBatch } from "../../../engine/broker/mod.ts";
 import {
   ColdPartitions,
   holdTopic,
@@ -23,22 +22,15 @@ import {
 } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { commentAt, endAt } from "./event-stream.ts";
-import { type NextChunk, StreamEnd, type StreamSource } from "./live-stream.ts";
-import { endWriter, RecordWriter } from "./record-writer.ts";
-
-/** Output format of a record stream. `events`: Server-Sent Events. `lines`: one JSON object per line. `raw`: only values, one per line. */
-export type TailForm = "events" | "lines" | "raw";
+import { type NextChunk, StreamEnd, type StreamSource } from "./stream-source.ts";
+import { offsetsText, TailChunk, type TailShape } from "./tail-chunk.ts";
 
 /** The parameters of a tail (streaming read): the topic and partition to follow, and the output format. */
-export interface TailRequest {
+export interface TailRequest extends TailShape {
   readonly scope: Scope;
   readonly name: string;
-  /** The partition whose records are streamed. Undefined: all partitions. */
-  readonly partition: number | undefined;
-  readonly form: TailForm;
   /** Whether the stream ends with the records that are last when it begins. */
   readonly hasEnd: boolean;
-  readonly isBase64: boolean;
   /** True: any deleted offset ends the stream. False: none does. Undefined: only a lost record does. */
   readonly isStrict: boolean | undefined;
   /** Set if the same request would start elsewhere later, because it names no offset. */
@@ -55,8 +47,6 @@ export interface TailStart {
 
 const EMPTY_LINE = Uint8Array.of(10);
 
-const cursor = new RecordCursor();
-
 const COMPLETE = "complete";
 const TOPIC_DELETED = "topic_deleted";
 /** The event id that resumes at the first record of every partition. */
@@ -66,11 +56,7 @@ const FROM_FIRST = "-1";
 const reasonOf = ({ code }: Refusal): string =>
   code === "topic_not_found" ? TOPIC_DELETED : code === "not_ready" ? code : "not_leader";
 
-/** Offsets by partition, as requests and event ids state them: `0:5,1:0`. */
-const offsetsText = (offsets: readonly number[]): string =>
-  offsets.map((offset, partition) => `${partition}:${offset}`).join();
-
-/** Produces the stream for one client that tails a topic or one of its partitions. */
+/** Produces the stream for the clients that tail a topic or one of its partitions. */
 export class TailSource implements StreamSource {
   readonly #services: HttpServices;
   readonly #request: TailRequest;
@@ -87,6 +73,8 @@ export class TailSource implements StreamSource {
   readonly #cold = new ColdPartitions();
   /** Whether an offset was past the end of its partition, when the topic could last be asked. */
   #isPastEnd = false;
+  /** The last chunk, until it is counted as traffic. */
+  #chunk: TailChunk | undefined;
 
   constructor(services: HttpServices, request: TailRequest, { topic, offsets }: TailStart) {
     this.#services = services;
@@ -122,6 +110,30 @@ export class TailSource implements StreamSource {
     return partition === undefined ? offsetsText(this.#offsets) : `${(this.#offsets[0] ?? 0) - 1}`;
   }
 
+  get place(): string | undefined {
+    const { name, partition, form, encoding, isStrict, hasEnd } = this.#request;
+    const topic = this.#topic;
+    if (hasEnd || !this.#cold.isEmpty || topic?.refusal !== undefined) return undefined;
+    return `tail ${form} ${encoding} ${isStrict} ${partition} ${this.#offsets} ${topic?.id} ${name}`;
+  }
+
+  fork(): TailSource {
+    assert(this.#ends === undefined, "A tail with an end must not be shared");
+    const start = { topic: this.#topic, offsets: this.#offsets };
+    const fork = new TailSource(this.#services, this.#request, start);
+    fork.#isPastEnd = this.#isPastEnd;
+    return fork;
+  }
+
+  delivered(clients: number): void {
+    const [topic, chunk] = [this.#topic, this.#chunk];
+    this.#chunk = undefined;
+    if (topic === undefined || chunk === undefined) return;
+    const traffic = this.#services.traffic.of(topic.id);
+    traffic.recordsOut += clients * chunk.records;
+    traffic.bytesOut += clients * chunk.valueBytes;
+  }
+
   get readerClass(): ReaderClass {
     return readerClassOf(this.#offsets.length);
   }
@@ -148,8 +160,7 @@ export class TailSource implements StreamSource {
     const reason = this.#isComplete ? COMPLETE : this.#reasonToEnd();
     if (reason !== undefined) return this.end(reason);
     const topic = this.#topic;
-    // One record can wake thousands of streaming reads, each of which checks all partitions, so run the check through the read scheduler.
-    const next = topic && (await this.#services.reading.run(() => this.#readable(topic)));
+    const next = topic && this.#services.reading.count(() => this.#readable(topic));
     // The client learns the lost range when it resumes.
     if (next === "removed") return this.end("offset_out_of_range", true);
     if (topic === undefined || !next?.length) {
@@ -158,7 +169,8 @@ export class TailSource implements StreamSource {
       const isStale = !this.#request.hasEnd && this.#services.broker.staleGate() !== undefined;
       return isStale ? this.end("not_ready", true) : undefined;
     }
-    await this.#services.replyMemory.waitForHeadroom(this.#request.scope);
+    const headroom = this.#services.replyMemory.waitForHeadroom(this.#request.scope);
+    if (headroom !== undefined) await headroom;
     const piece = await this.#read(topic, next);
     return typeof piece === "string" ? this.end(piece, true) : (piece ?? "poll again");
   }
@@ -298,20 +310,25 @@ export class TailSource implements StreamSource {
       maxBytes: Math.ceil(most.maxBytes / shares),
     }));
     const take = ({ batches }: PinnedSet): Uint8Array | undefined => {
-      const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
+      const chunk = new TailChunk(this.#request, this.#offsets);
       this.#turn = ((parts[0] ?? 0) + 1) % this.#offsets.length;
       try {
         for (const [i, part] of parts.entries()) {
           const batch = batches[i];
           if (batch instanceof Error) throw batch;
-          if (batch !== undefined) this.#append(topic, writer, batch, part);
+          // If records were deleted before the client read them, send nothing: the next call judges the gap.
+          if (batch !== undefined && batch.startOffset <= (this.#offsets[part] as number))
+            chunk.append(part, batch.slices, this.#endOf(part));
         }
       } catch (error) {
         // Send the records before the damaged record first. The stream's next chunk comes to it again.
-        if (!(error instanceof DamagedRecords) || writer.length === 0) throw error;
+        if (!(error instanceof DamagedRecords) || chunk.records === 0) throw error;
       }
       this.#line.update(readable.filter((part) => this.#offsets[part] === offsets[part]));
-      return this.#finish(writer);
+      this.#chunk = chunk;
+      const bytes = chunk.finish();
+      this.#services.reading.countSent(bytes?.length ?? 0);
+      return bytes;
     };
     const set = this.#cold.read(reads, most);
     return set instanceof Promise
@@ -324,49 +341,5 @@ export class TailSource implements StreamSource {
     if (readable.length === 1 || ++this.#reads % limits.PAGE_SHARES_MAX !== 0) return readable;
     const waiting = this.#line.next(1).filter((part) => readable.includes(part));
     return waiting.length > 0 ? waiting : readable;
-  }
-
-  /** Writes a partition's records into the stream's chunk, as far as that has room. */
-  #append(topic: PinnedTopic, writer: RecordWriter, batch: RecordBatch, part: number): void {
-    const before = this.#offsets[part] as number;
-    writer.ofPartition(this.#partitionOf(part));
-    // Records were deleted before the client read them. Send nothing: the next call judges the gap.
-    if (before < batch.startOffset) return;
-    const { form } = this.#request;
-    const traffic = this.#services.traffic.of(topic.id);
-    for (const slice of batch.slices) {
-      cursor.open(slice).skipTo(this.#offsets[part] as number);
-      while (cursor.next()) {
-        if (writer.length >= limits.TAIL_PIECE_BYTES) return;
-        const { offset, timestampMs } = cursor;
-        this.#offsets[part] = Math.min(offset + 1, this.#endOf(part));
-        if (offset >= this.#endOf(part)) return;
-        if (form === "raw") writer.rawLine(cursor);
-        else if (form === "lines") writer.line(offset, timestampMs, cursor);
-        else writer.event(this.#idOf(offset), offset, timestampMs, cursor);
-        traffic.recordsOut += 1;
-        traffic.bytesOut += cursor.valueEnd - cursor.valueStart;
-      }
-      this.#offsets[part] = Math.max(this.#offsets[part] as number, slice.baseOffset + slice.count);
-    }
-  }
-
-  /**
-   * The id of a server-sent event: its record's offset, or the next offsets of all partitions. With many partitions that
-   * id would be longer than most records, so it is sent only at the end of a chunk.
-   */
-  #idOf(offset: number): string | undefined {
-    if (this.#request.partition !== undefined) return `${offset}`;
-    const isShort = this.#offsets.length <= limits.TAIL_ID_PARTITIONS_MAX;
-    return isShort ? offsetsText(this.#offsets) : undefined;
-  }
-
-  #finish(writer: RecordWriter): Uint8Array | undefined {
-    // A server-sent event without data only sets the id with which a client reconnects.
-    if (this.#request.form === "events" && writer.length > 0 && this.#idOf(0) === undefined)
-      writer.text(`id: ${offsetsText(this.#offsets)}\n\n`);
-    const piece = writer.length === 0 ? undefined : writer.copy();
-    endWriter(writer);
-    return piece;
   }
 }

@@ -3,6 +3,7 @@
 // completely.
 
 import { limits } from "../../../base/config/mod.ts";
+import { assert } from "../../../base/lib/assert.ts";
 import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -13,12 +14,8 @@ import { outcomeOf, readGate, resultOf } from "../../serving/mod.ts";
 import { claimOf } from "../access.ts";
 import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
-import {
-  type NextChunk,
-  openStream,
-  type StreamEnd,
-  type StreamSource,
-} from "../reply/live-stream.ts";
+import { openStream } from "../reply/live-stream.ts";
+import type { NextChunk, StreamEnd, StreamSource } from "../reply/stream-source.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
 import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
@@ -103,7 +100,7 @@ const STEP_EVENTS = 250;
 /** About what an event takes besides its key and value. */
 const EVENT_BYTES = 100;
 
-/** Produces the server-sent events for one client that watches a key-value namespace. */
+/** Produces the server-sent events for the clients that watch a key-value namespace. */
 class Watch implements StreamSource {
   readonly keepAliveMs = limits.TAIL_KEEP_ALIVE_MS;
   readonly #services: HttpServices;
@@ -135,6 +132,17 @@ class Watch implements StreamSource {
 
   get startsWithHello(): boolean {
     return this.#asked.from === undefined;
+  }
+
+  get place(): string | undefined {
+    const { namespace, prefix, encoding } = this.#asked;
+    const position = this.#position();
+    return position && `watch ${encoding} ${position} ${prefix.toHex()} ${namespace}`;
+  }
+
+  fork(): Watch {
+    assert(this.#position() !== undefined, "A watch that lists keys must not be shared");
+    return new Watch(this.#services, this.#scope, this.#asked, this.#nextIndex);
   }
 
   keepAlive(): Uint8Array {

@@ -22,7 +22,8 @@ import { formOf } from "../query/process-reply.ts";
 import { EVENT_HEADERS, retryLater } from "../reply/event-stream.ts";
 import { openStream } from "../reply/live-stream.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
-import { type TailForm, TailSource, type TailStart } from "../reply/tail-stream.ts";
+import type { TailForm } from "../reply/tail-chunk.ts";
+import { type TailRequest, TailSource, type TailStart } from "../reply/tail-stream.ts";
 import type { Call, HeaderDoc, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { offsetsIn } from "../schemas/parameters.ts";
@@ -156,13 +157,13 @@ async function open(
     "ayder-log-id": services.broker.logId,
   };
   if (call.request.method === "HEAD") return succeed(new Response(null, { headers }));
-  const request = {
+  const request: TailRequest = {
     scope: call.grant.scope,
     name: path.topic,
     partition: path.partition,
     form,
     hasEnd,
-    isBase64: encoding === "b64",
+    encoding: encoding === "b64" ? "b64" : "text",
     isStrict: query.strict,
     isRelative: !hasEnd && query.offset === undefined && !call.request.headers.get("last-event-id"),
   };

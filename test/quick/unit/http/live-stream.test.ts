@@ -1,96 +1,128 @@
-// Replies that continue until the client disconnects. The node sends keep-alives, and ends the connection if the
-// client stops reading.
+// Replies that continue until the client disconnects, and the feeds that they share.
 
 import { expect, mock, test } from "bun:test";
-import { type Refusal, refuse } from "../../../../src/base/model/errors.ts";
+import { limits } from "../../../../src/base/config/mod.ts";
+import { refuse } from "../../../../src/base/model/errors.ts";
 import { ALL_TOPICS } from "../../../../src/base/model/scopes.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
-import {
-  type NextChunk,
-  openStream,
-  StreamEnd,
-  type StreamSource,
-} from "../../../../src/server/http/reply/live-stream.ts";
+import { openStream } from "../../../../src/server/http/reply/live-stream.ts";
+import { StreamEnd } from "../../../../src/server/http/reply/stream-source.ts";
 import { Lifecycle } from "../../../../src/server/serving/lifecycle.ts";
 import { PollScheduler } from "../../../../src/server/serving/poll-scheduler.ts";
 import { ReplyMemory } from "../../../../src/server/serving/reply-memory.ts";
+import { waitUntil } from "../../../support/process/node.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const textOf = async (piece): Promise<string> => new TextDecoder().decode((await piece).value);
 
-/** Creates a streamed reply that sends the given chunks. `ring` fires all pending timeouts. */
-function streamOf(pieces: NextChunk[], own: Partial<StreamSource> = {}) {
-  const alarms = new Set<() => void>();
-  const after = (_ms: number, ring: () => void) => {
-    alarms.add(ring);
-    return () => alarms.delete(ring);
+/** A node with one log of texts. Its alarms of a minute or more ring only at `ring`. */
+function nodeOf(replyBytesMax = 1000) {
+  const late = new Set<() => void>();
+  const after = (ms: number, ring: () => void) => {
+    if (ms >= limits.TAIL_STALL_MS) {
+      const own = () => ring();
+      late.add(own);
+      return () => late.delete(own);
+    }
+    const timer = setTimeout(ring, ms);
+    return () => clearTimeout(timer);
   };
-  const replyMemory = new ReplyMemory(1000, {
+  const memoryGate = { headroomBytes: () => Infinity };
+  const replyMemory = new ReplyMemory(replyBytesMax, {
     alarms: { after },
     shares: new Shares(),
-    memoryGate: { headroomBytes: () => Infinity },
+    memoryGate,
   });
-  const stats = {
-    streams: 0,
-    countStream: (_: string, change: number) => {
-      stats.streams += change;
-    },
-  };
-  const seen = { looks: 0, cutOffs: 0, subscriptions: 0 };
-  const source: StreamSource = {
-    hello: bytes("hello"),
-    end: (reason) => new StreamEnd(bytes(reason)),
-    keepAliveMs: 3_600_000,
-    keepAlive: () => bytes("alive"),
-    next: async () => {
-      seen.looks += 1;
-      await Bun.sleep(0);
-      return pieces.shift();
-    },
-    subscribe: () => {
-      seen.subscriptions += 1;
-      return () => {
-        seen.subscriptions -= 1;
-      };
-    },
-    cutOff: () => {
-      seen.cutOffs += 1;
-    },
-    ...own,
-  };
-  const permit = { refusal: undefined as Refusal | undefined, release: mock() };
+  const seen = { streams: 0, looks: 0, reads: 0, delivered: 0, cutOffs: 0 };
+  const [log, waiting] = [[], new Set<() => void>()];
   const services = {
     alarms: { after },
     replyMemory,
-    longPolls: stats,
+    longPolls: { countStream: (_, change) => (seen.streams += change) },
     lifecycle: new Lifecycle(),
     pollScheduler: new PollScheduler(),
-    permits: { hold: () => permit },
+    restingFeeds: new Map(),
   };
-  const reader = openStream(
-    services as unknown as Parameters<typeof openStream>[0],
-    ALL_TOPICS,
-    source,
-    { credential: "Bearer dev", use: { topic: "t" } },
-  );
-  const ring = () => {
-    for (const call of [...alarms]) call();
+  const sourceAt = (start: number, own) => {
+    let at = start;
+    return {
+      hello: bytes("hello"),
+      keepAliveMs: 3_600_000,
+      get place() {
+        return `${at}`;
+      },
+      async next() {
+        seen.looks += 1;
+        await replyMemory.waitForHeadroom(ALL_TOPICS);
+        if (at === log.length) return undefined;
+        seen.reads += 1;
+        const texts = log.slice(at);
+        at = log.length;
+        return bytes(texts.join(""));
+      },
+      fork: () => sourceAt(at, own),
+      end: (reason) => new StreamEnd(bytes(`${reason} at ${at}`)),
+      keepAlive: () => bytes("alive"),
+      subscribe: (wake) => {
+        waiting.add(wake);
+        return () => waiting.delete(wake);
+      },
+      delivered: (clients) => (seen.delivered += clients),
+      cutOff: () => (seen.cutOffs += 1),
+      ...own,
+    };
   };
-  return { reader: reader.getReader(), seen, ring, replyMemory, stats, permit };
+  const open = (own = {}, expiresMs?: number) => {
+    const permit = { refusal: undefined, release: mock(), onLoss: undefined };
+    const permits = { hold: (_, onLoss) => Object.assign(permit, { onLoss }) };
+    const claim = { credential: "Bearer dev", use: { topic: "t" }, expiresMs };
+    const reader = openStream(
+      { ...services, permits },
+      ALL_TOPICS,
+      sourceAt(log.length, own),
+      claim,
+    ).getReader();
+    const revoke = () => Object.assign(permit, { refusal: refuse("forbidden") }).onLoss();
+    return { reader, permit, revoke, next: () => textOf(reader.read()) };
+  };
+  /** Opens streams, and waits until each has had its first bytes. */
+  const openAll = async (count: number) => {
+    const streams = Array.from({ length: count }, () => open());
+    for (const { next } of streams) expect(await next()).toBe("hello");
+    return streams;
+  };
+  const write = (text: string) => {
+    log.push(text);
+    for (const wake of [...waiting]) wake();
+  };
+  const ring = () => [...late].map((call) => call());
+  const held = () => [
+    seen.streams,
+    replyMemory.bytes,
+    services.restingFeeds.size,
+    waiting.size,
+    late.size,
+  ];
+  return {
+    open,
+    openAll,
+    write,
+    ring,
+    held,
+    seen,
+    waiting,
+    replyMemory,
+    feeds: services.restingFeeds,
+  };
 }
 
-const textOf = async (piece: Promise<{ value?: Uint8Array | undefined }>): Promise<string> =>
-  new TextDecoder().decode((await piece).value);
+const NOTHING = [0, 0, 0, 0, 0];
 
-test("a stream sends a first event, keep-alives, and the reason for its end", async () => {
-  const { reader, seen, ring, stats } = streamOf(["poll again", undefined, undefined]);
+test("a stream sends a first event, and then keep-alives", async () => {
+  const { next, reader } = nodeOf().open({ keepAliveMs: 20 });
 
-  expect(await textOf(reader.read())).toBe("hello");
-  const alive = reader.read();
-  while (seen.subscriptions === 0) await Bun.sleep(1);
-  expect(seen).toEqual({ looks: 3, cutOffs: 0, subscriptions: 1 });
-  ring();
-  expect(await textOf(alive)).toBe("alive");
-  expect([seen.subscriptions, stats.streams]).toEqual([0, 1]);
+  expect([await next(), await next(), await next()]).toEqual(["hello", "alive", "alive"]);
+  await reader.cancel();
 });
 
 test("changes that the client does not get do not delay its keep-alive", async () => {
@@ -98,68 +130,140 @@ test("changes that the client does not get do not delay its keep-alive", async (
     const timer = setTimeout(wake, 1);
     return () => clearTimeout(timer);
   };
-  const { reader } = streamOf([], { keepAliveMs: 20, subscribe });
+  const { next, reader } = nodeOf().open({ keepAliveMs: 20, subscribe });
 
-  expect(await textOf(reader.read())).toBe("hello");
-  expect(await textOf(reader.read())).toBe("alive");
+  expect([await next(), await next()]).toEqual(["hello", "alive"]);
+  await reader.cancel();
 });
 
-test("a source that never stops looking does not delay the keep-alive", async () => {
-  const next = () => Bun.sleep(1).then(() => "poll again" as const);
-  const { reader } = streamOf([], { keepAliveMs: 20, next });
+test("a source that never stops looking does not delay the keep-alive, and is not read after its client has left", async () => {
+  const next = mock(() => Bun.sleep(1).then(() => "poll again"));
+  const stream = nodeOf().open({ keepAliveMs: 20, next });
+  expect(await stream.next()).toBe("alive");
+  const last = stream.reader.read();
 
-  expect(await textOf(reader.read())).toBe("alive");
+  await stream.reader.cancel();
+  const looks = next.mock.calls.length;
+
+  expect((await last).done).toBe(true);
+  await Bun.sleep(10);
+  expect(next).toHaveBeenCalledTimes(looks);
 });
 
-test("the end of a stream frees its place among the allowed streams", async () => {
-  const { reader, replyMemory, stats } = streamOf([bytes("one"), new StreamEnd(bytes("over"))]);
+test("the end of a stream frees all that it holds", async () => {
+  const [node, pieces] = [nodeOf(), [bytes("one"), new StreamEnd(bytes("over"))]];
+  const { next, reader, permit } = node.open({ next: async () => pieces.shift() });
 
-  expect(await textOf(reader.read())).toBe("one");
-  expect(await textOf(reader.read())).toBe("over");
-  expect((await reader.read()).done).toBe(true);
-  expect([replyMemory.bytes, stats.streams]).toEqual([0, 0]);
-});
-
-test("a stream that loses its right while it looks for data ends without a wait", async () => {
-  const { reader, permit, seen } = streamOf([bytes("one"), undefined, bytes("two")]);
-  await reader.read();
-  const last = reader.read();
-  while (seen.looks < 2) await Promise.resolve();
-  permit.refusal = refuse("forbidden");
-
-  expect(await textOf(last)).toBe("forbidden");
+  expect([await next(), await next(), (await reader.read()).done]).toEqual(["one", "over", true]);
+  expect(node.held()).toEqual(NOTHING);
   expect(permit.release).toHaveBeenCalledTimes(1);
 });
 
+test("a stream that loses its right while it looks for data ends without a wait", async () => {
+  const stream = nodeOf().open({ hello: undefined, next: async () => void stream.revoke() });
+
+  expect(await stream.next()).toBe("forbidden at 0");
+});
+
 test("a stream whose source fails frees its place too", async () => {
-  const next = () => Promise.reject(new Error("The disk failed"));
-  const { reader, stats } = streamOf([], { next });
+  const node = nodeOf();
+  const { next } = node.open({ next: () => Promise.reject(new Error("The disk failed")) });
 
-  await expect(reader.read()).rejects.toThrow("The disk failed");
-  expect(stats.streams).toBe(0);
+  await expect(next()).rejects.toThrow("The disk failed");
+  expect(node.held()).toEqual(NOTHING);
 });
 
-test("a client that stops reading is disconnected", async () => {
-  const { reader, seen, ring, replyMemory, stats } = streamOf([bytes("one"), bytes("two")]);
-  await reader.read();
-  expect(replyMemory.bytes).toBe(3);
+test("a client that stops reading is disconnected, and the others of its feed go on", async () => {
+  const node = nodeOf();
+  const [stalled, other] = await node.openAll(2);
+  const waiting = other.next();
+  await waitUntil("only one holds its chunk", () => node.replyMemory.bytes === 5);
 
-  ring();
+  node.ring();
+  node.write("a");
 
-  expect(reader.read()).rejects.toThrow("The client read nothing for too long");
-  expect(seen).toEqual({ looks: 1, cutOffs: 1, subscriptions: 0 });
-  expect([replyMemory.bytes, stats.streams]).toEqual([0, 0]);
+  await expect(stalled.next()).rejects.toThrow("The client read nothing for too long");
+  expect([await waiting, node.seen.cutOffs]).toEqual(["a", 1]);
+  await other.reader.cancel();
+  expect(node.held()).toEqual(NOTHING);
 });
 
-test("a source is not read after the client has disconnected", async () => {
-  const { reader, seen } = streamOf(Array.from({ length: 1000 }, () => "poll again" as const));
-  const piece = reader.read();
-  while (seen.looks < 2) await Bun.sleep(0);
+test("streams at one place get one read, under one subscription", async () => {
+  const node = nodeOf();
+  const streams = await node.openAll(3 * limits.FEED_TURN_CLIENTS);
+  for (const text of ["a", "b"]) {
+    const pieces = Promise.all(streams.map(({ reader }) => reader.read()));
+    await waitUntil(
+      "they wait together",
+      () => node.replyMemory.bytes === 0 && node.waiting.size === 1,
+    );
 
-  await reader.cancel();
-  const { looks } = seen;
+    node.write(text);
 
-  expect((await piece).done).toBe(true);
-  await Bun.sleep(10);
-  expect(seen.looks).toBe(looks);
+    expect([...new Set((await pieces).map(({ value }) => value))]).toEqual([bytes(text)]);
+  }
+  await waitUntil("all deliveries are counted", () => node.seen.delivered === 2 * streams.length);
+  expect(node.seen.reads).toBe(2);
+});
+
+test("a stream that falls behind reads by itself, and joins the others again", async () => {
+  const node = nodeOf();
+  const [slow, fast] = await node.openAll(2);
+  for (const text of ["a", "b"]) {
+    const piece = fast.next();
+    node.write(text);
+    expect(await piece).toBe(text);
+  }
+
+  expect(await slow.next()).toBe("ab");
+  const pieces = Promise.all([slow.next(), fast.next()]);
+  await waitUntil(
+    "they wait together",
+    () => node.feeds.size === 1 && node.replyMemory.bytes === 0,
+  );
+  node.write("c");
+
+  expect([await pieces, node.seen.reads]).toEqual([["c", "c"], 4]);
+});
+
+test("only the stream that loses its right or whose token expires ends, at its own position", async () => {
+  const node = nodeOf();
+  const [revoked, behind, kept] = await node.openAll(3);
+  const expiring = node.open({}, Date.now() + 500);
+  await expiring.next();
+  const first = Promise.all([revoked.next(), expiring.next(), kept.next()]);
+  node.write("a");
+  expect(await first).toEqual(["a", "a", "a"]);
+  const [ends, last] = [Promise.all([revoked.next(), expiring.next()]), kept.next()];
+
+  revoked.revoke();
+  behind.revoke();
+
+  expect([...(await ends), await behind.next()]).toEqual([
+    "forbidden at 1",
+    "token_expired at 1",
+    "forbidden at 0",
+  ]);
+  node.write("b");
+  expect(await last).toBe("b");
+});
+
+test("a shared chunk is not given to more full sockets than the memory for replies allows", async () => {
+  const size = limits.TAIL_PIECE_BYTES;
+  const node = nodeOf(4 * size);
+  const streams = await node.openAll(20);
+  let got = 0;
+  const pieces = streams.map(({ next }) => next().finally(() => (got += 1)));
+  await waitUntil("they wait together", () => node.replyMemory.bytes === 0);
+
+  node.write("x".repeat(size));
+  await waitUntil("the memory is used up", () => node.replyMemory.bytes >= 4 * size);
+  await Bun.sleep(20);
+
+  expect(got).toBeLessThanOrEqual(5);
+  for (const [i, piece] of pieces.entries()) {
+    expect((await piece).length).toBe(size);
+    await streams[i].reader.cancel();
+  }
+  await waitUntil("nothing is held", () => node.held().every((count) => count === 0));
 });

@@ -1,0 +1,127 @@
+// Writes the records of a tail (streaming read) in its form. For the value `hi` at offset 7 of the second of two partitions:
+//
+//   raw      hi\n
+//   lines    {"offset":7,…}\n
+//   events   id: 7\ndata: {"offset":7,…}\n\n         in a tail of that partition
+//            id: 0:3,1:8\ndata: {"offset":7,…}\n\n   in a tail of the topic
+
+import { limits } from "../../../base/config/mod.ts";
+import { RecordCursor, type RecordSlice } from "../../../base/model/record.ts";
+import { type Literal, literalOf } from "./json-buffer.ts";
+import { type Encoding, RecordWriter } from "./record-writer.ts";
+
+/** Output format of a record stream. `events`: Server-Sent Events. `lines`: one JSON object per line. `raw`: only values, one per line. */
+export type TailForm = "events" | "lines" | "raw";
+
+/** What a tail sends. */
+export interface TailShape {
+  /** The partition whose records are streamed. Undefined: all partitions. */
+  readonly partition: number | undefined;
+  readonly form: TailForm;
+  readonly encoding: Encoding;
+}
+
+/** The id line of the events of one partition, in which only one number changes: the record's offset plus `ahead`. */
+interface IdLine {
+  readonly before: Literal;
+  readonly ahead: number;
+  readonly after: Literal;
+}
+
+const NEWLINE = 10;
+const DATA = literalOf("data: ");
+const PARTITION_ID: IdLine = { before: literalOf("id: "), ahead: 0, after: literalOf("\n") };
+const ONLY_PARTITION_ID: IdLine = { ...PARTITION_ID, before: literalOf("id: 0:"), ahead: 1 };
+
+const cursor = new RecordCursor();
+
+/** Offsets by partition, as requests and event ids state them: `0:5,1:0`. */
+export const offsetsText = (offsets: readonly number[]): string =>
+  offsets.map((offset, partition) => `${partition}:${offset}`).join();
+
+/** One chunk of a tail, while it is built. */
+export class TailChunk {
+  records = 0;
+  valueBytes = 0;
+  readonly #shape: TailShape;
+  readonly #offsets: number[];
+  readonly #writer: RecordWriter;
+
+  /** @param offsets The tail's next offset in each of its partitions. The chunk moves them past what it has written. */
+  constructor(shape: TailShape, offsets: number[]) {
+    this.#shape = shape;
+    this.#offsets = offsets;
+    this.#writer = new RecordWriter(shape.encoding);
+  }
+
+  /**
+   * Writes a partition's records below `endOffset`, as far as the chunk has room. Throws `DamagedRecords`.
+   * @param part The partition's index in the offsets.
+   */
+  append(part: number, slices: readonly RecordSlice[], endOffset: number): void {
+    const offsets = this.#offsets;
+    const { form, partition = part } = this.#shape;
+    const { out } = this.#writer;
+    const id = form === "events" ? this.#idLineOf(part) : undefined;
+    this.#writer.partition = partition;
+    for (const slice of slices) {
+      cursor.open(slice).skipTo(offsets[part] as number);
+      while (cursor.next()) {
+        if (out.length >= limits.TAIL_PIECE_BYTES) return;
+        if (cursor.offset >= endOffset) {
+          offsets[part] = endOffset;
+          return;
+        }
+        if (form === "raw") out.raw(cursor.bytes, cursor.valueStart, cursor.valueEnd);
+        else if (form === "lines") this.#writer.record(cursor);
+        else this.#event(id);
+        out.byte(NEWLINE);
+        offsets[part] = cursor.offset + 1;
+        this.records += 1;
+        this.valueBytes += cursor.valueEnd - cursor.valueStart;
+      }
+      offsets[part] = Math.max(offsets[part] as number, slice.baseOffset + slice.count);
+    }
+  }
+
+  /** Returns the chunk, whose memory the caller may pass to `reuseMemory`; undefined if it has no record. */
+  finish(): Uint8Array | undefined {
+    const { out } = this.#writer;
+    if (this.records === 0) return undefined;
+    // A server-sent event without data only sets the id with which a client reconnects.
+    if (this.#shape.form === "events" && this.#hasLongIds)
+      out.text(`id: ${offsetsText(this.#offsets)}\n\n`);
+    const chunk = out.take();
+    out.end();
+    return chunk;
+  }
+
+  /** With many partitions an id would be longer than most records, so it is sent only at the end of a chunk. */
+  get #hasLongIds(): boolean {
+    return this.#offsets.length > limits.TAIL_ID_PARTITIONS_MAX;
+  }
+
+  #idLineOf(part: number): IdLine | undefined {
+    if (this.#shape.partition !== undefined) return PARTITION_ID;
+    if (this.#offsets.length === 1) return ONLY_PARTITION_ID;
+    if (this.#hasLongIds) return undefined;
+    let [before, after] = ["id: ", ""];
+    for (const [other, offset] of this.#offsets.entries())
+      if (other < part) before += `${other}:${offset},`;
+      else if (other > part) after += `,${other}:${offset}`;
+    return { before: literalOf(`${before}${part}:`), ahead: 1, after: literalOf(`${after}\n`) };
+  }
+
+  #event(id: IdLine | undefined): void {
+    const { out } = this.#writer;
+    out.reserve(id === undefined ? 0 : id.before.length + id.after.length);
+    if (id !== undefined) {
+      out.literal(id.before);
+      out.decimal(cursor.offset + id.ahead);
+      out.literal(id.after);
+    }
+    out.literal(DATA);
+    this.#writer.record(cursor);
+    out.byte(NEWLINE);
+  }
+}

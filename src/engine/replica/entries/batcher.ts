@@ -7,6 +7,7 @@
 import { assert, InvariantError } from "../../../base/lib/assert.ts";
 import { ByteWriter } from "../../../base/lib/codecs/bytes.ts";
 import { crc32 } from "../../../base/lib/codecs/checksum.ts";
+import { copy, type Memory, memoryOf } from "../../../base/model/batches/layout.ts";
 import { batchBytesAt } from "../../../base/model/batches/whole.ts";
 import { putChunk } from "../../../base/model/chunk-codec.ts";
 import {
@@ -15,7 +16,7 @@ import {
   CHUNK_COMMAND_BYTES,
 } from "../../../base/model/command-codec.ts";
 import type { ProduceRequest } from "../../../base/model/produce.ts";
-import { putRecord, type RecordSlice, recordSize } from "../../../base/model/record.ts";
+import { putRecord, putVarint, type RecordSlice, recordSize } from "../../../base/model/record.ts";
 import {
   type ChainEnd,
   chainOf,
@@ -285,20 +286,7 @@ export class Batcher {
       at += body.length;
     } else if (ranges === undefined)
       at = putRecord(slab.bytes, at, key, headers, body, 0, body.length, traits);
-    else {
-      for (let i = 0; i < count; i++) {
-        at = putRecord(
-          slab.bytes,
-          at,
-          key,
-          headers,
-          body,
-          ranges[2 * i] as number,
-          ranges[2 * i + 1] as number,
-          traits,
-        );
-      }
-    }
+    else at = putRanges(slab, at, request, ranges);
     this.#dataEnd = at;
     this.#records += count;
     this.#isLastEncoded = request.isEncoded === true;
@@ -540,4 +528,27 @@ export class Batcher {
       chain: this.#chain,
     });
   }
+}
+
+/**
+ * Writes a record for each range of a request's body; returns the position after them. `putRecord` would make a view of
+ * each value, which costs more than the copy.
+ */
+function putRanges(
+  into: Memory,
+  start: number,
+  { key, headers, body, count, traits }: ProduceRequest,
+  ranges: ArrayLike<number>,
+): number {
+  const [{ bytes }, source] = [into, memoryOf(body)];
+  // The records are equal up to the length of their value, which is the last byte of an empty one.
+  const headEnd = putRecord(bytes, start, key, headers, body, 0, 0, traits) - 1;
+  let at = start;
+  for (let i = 0; i < count; i++) {
+    const from = ranges[2 * i] as number;
+    const to = ranges[2 * i + 1] as number;
+    at = putVarint(bytes, copy(into, start, headEnd, into, at), to - from);
+    at = copy(source, from, to, into, at);
+  }
+  return at;
 }

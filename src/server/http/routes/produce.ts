@@ -2,6 +2,7 @@
 // object and one produce request, and record headers are parsed only if a request has more than the
 // usual ones.
 
+import { free } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { emptyRequest } from "../../../base/model/produce.ts";
@@ -173,6 +174,10 @@ class ProduceHandler implements WriteHandler {
     const refusal = broker.produce(waiter, produce);
     // The reused request would keep the body until the next one comes.
     produce.body = NO_BODY;
+    // The broker has copied the records, and only a rerouter would use them again. The next body then gets this memory,
+    // instead of new pages from the kernel.
+    if (refusal === undefined && this.#isBatch && this.#services.rerouter === undefined)
+      freeIfWhole(body);
     return refusal;
   }
 
@@ -233,6 +238,11 @@ const topicTooSlow = (name: string): Refusal =>
   });
 
 const NO_BODY = new Uint8Array(0);
+
+/** A body that is only a part of its buffer may share that with others. */
+function freeIfWhole(body: Uint8Array): void {
+  if (body.length === body.buffer.byteLength) free(body);
+}
 
 /** A request with a token, `Host`, `Content-Length` and no other header has none to store with its records. */
 const USUAL_HEADERS = 3;

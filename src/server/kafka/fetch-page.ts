@@ -391,6 +391,8 @@ async function fill(
     if (rest !== undefined) set.set(first, rest);
   }
   for (const one of readable) {
+    // Asking for room measures the memory of the process, which is too slow to do for each partition of a set.
+    if (replies.has(one) && !set.has(one)) continue;
     if (!page.hasRoom) break;
     if (set.has(one)) {
       const some = set.entries().take(tuning.SET_PARTITIONS_MAX).toArray();
@@ -399,7 +401,7 @@ async function fill(
         replies.set(read, joined(replies.get(read), found[i] as PartitionReply));
         set.delete(read);
       }
-    } else if (!replies.has(one)) replies.set(one, await page.read(one, share));
+    } else replies.set(one, await page.read(one, share));
   }
   if (!hasSet && !isSpent(page)) return;
   const line = lines.getOrInsertComputed(signal, () => new WaitingLine());

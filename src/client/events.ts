@@ -81,10 +81,12 @@ function eventOf(block: string): StreamEvent {
   let name = "message";
   let id: string | undefined;
   let data: string | undefined;
-  for (const line of block.split("\n")) {
-    if (line.startsWith("data: ")) data = line.slice(6);
-    else if (line.startsWith("id: ")) id = line.slice(4);
-    else if (line.startsWith("event: ")) name = line.slice(7);
+  for (let at = 0, end = 0; at < block.length; at = end + 1) {
+    end = block.indexOf("\n", at);
+    if (end < 0) end = block.length;
+    if (block.startsWith("data: ", at)) data = block.slice(at + 6, end);
+    else if (block.startsWith("id: ", at)) id = block.slice(at + 4, end);
+    else if (block.startsWith("event: ", at)) name = block.slice(at + 7, end);
   }
   return { name, id, data };
 }

@@ -83,6 +83,9 @@ export function toBase64(bytes: Uint8Array): string {
 
 /** Decodes base64. */
 export function fromBase64(text: string): Uint8Array {
+  // Node before 25 and older browsers lack the method.
+  const native = Uint8Array as { fromBase64?(text: string): Uint8Array };
+  if (native.fromBase64 !== undefined) return native.fromBase64(text);
   const binary = atob(text);
   const bytes = new Uint8Array(binary.length);
   for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);

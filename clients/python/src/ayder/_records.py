@@ -6,6 +6,7 @@ import codecs
 import json
 import math
 from base64 import b64decode, b64encode
+from binascii import a2b_base64
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
@@ -197,12 +198,13 @@ class Message(Content):
     """A record of a topic."""
 
     def __init__(self, topic: str, wire: Wire) -> None:
-        super().__init__(b64decode(wire["value_b64"] or ""))
+        # `b64decode` adds two calls in Python to the cost of each record.
+        super().__init__(a2b_base64(wire["value_b64"] or ""))
         self.topic = topic
         self.partition: int = wire["partition"]
         self.offset: int = wire["offset"]
         self.is_tombstone = wire["value_b64"] is None
-        self.key_bytes = b64decode(wire["key_b64"]) if "key_b64" in wire else None
+        self.key_bytes = a2b_base64(wire["key_b64"]) if "key_b64" in wire else None
         self.headers: dict[str, str] = wire.get("headers", {})
         """Those that are UTF-8, as strings. The last of a repeated name wins."""
         self._wire = wire

@@ -53,8 +53,11 @@ async def follow(
 
 
 def _event_of(block: bytes) -> Event:
-    fields = (line.partition(": ") for line in block.decode().split("\n"))
-    return {name: value for name, _, value in fields}
+    event: Event = {}
+    for line in block.decode().split("\n"):
+        name, _, value = line.partition(": ")
+        event[name] = value
+    return event
 
 
 def _heed_end(cluster: Cluster, node: str, events: list[Event]) -> None:
@@ -145,15 +148,17 @@ async def _records(
     path = f"/broker/tail/{segment_of(topic)}{'' if partition is None else f'/{partition}'}{query}"
     async with aclosing(follow(cluster, path, last_id)) as arrivals:
         async for events in arrivals:
-            messages = []
+            texts: list[str] = []
+            with_id = 0
             for event in events:
+                if "data" in event and event.get("event", "message") == "message":
+                    texts.append(event["data"])
                 if "id" in event:
-                    known = event["id"]
+                    known, with_id = event["id"], len(texts)
                     beyond.clear()
-                if event.get("event", "message") == "message" and "data" in event:
-                    messages.append(message := Message(topic, json.loads(event["data"])))
-                    if "id" not in event:
-                        beyond[message.partition] = message.offset + 1
+            # A call of the parser costs more than the record that it parses.
+            messages = [Message(topic, wire) for wire in json.loads(f"[{','.join(texts)}]")]
+            beyond.update((one.partition, one.offset + 1) for one in messages[with_id:])
             yield messages
 
 

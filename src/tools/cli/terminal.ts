@@ -1,6 +1,7 @@
 // Terminal output that is left out when the output is a pipe or a file: colours, progress bars, the updated progress line.
 
 import { writeSync } from "node:fs";
+import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { EXIT_CODES } from "../../base/lib/fatal.ts";
 import { escaped, escapedLines } from "./escape.ts";
 
@@ -48,10 +49,15 @@ export function inOneWrite(print: () => void): void {
     print();
   } finally {
     gathered = undefined;
-    const sink = new Bun.ArrayBufferSink();
-    for (const part of parts) sink.write(part);
-    emit(new Uint8Array(sink.end()));
+    emit(joined(parts));
   }
+}
+
+function joined(parts: readonly (string | Uint8Array)[]): string | Uint8Array {
+  if (parts.every((part) => typeof part === "string")) return parts.join("");
+  const sink = new Bun.ArrayBufferSink();
+  for (const part of parts) sink.write(part);
+  return new Uint8Array(sink.end());
 }
 
 /** Writes to standard output synchronously. Exits the process when the pipe's reader is gone, as in `ayder tail t | head -1`. */
@@ -105,8 +111,8 @@ export function escapingOutput(output: Output): Output {
 }
 
 /** Writes the bytes of a value, and then `ending`. A terminal gets them as one line of an `escapingOutput`. */
-export function printBytes(output: Output, bytes: Buffer, ending: "" | "\n"): void {
-  if (output.isTerminal) output.print(bytes.toString());
+export function printBytes(output: Output, bytes: Uint8Array, ending: "" | "\n"): void {
+  if (output.isTerminal) output.print(decodeText(bytes));
   else for (const part of [bytes, ending]) emit(part);
 }
 

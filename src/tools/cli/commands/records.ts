@@ -30,7 +30,7 @@ function printMessage(
   message: Wire.Message,
   { raw, b64 }: Form,
 ): void {
-  if (raw) printBytes(output, Buffer.from(message.value_b64 ?? "", "base64"), "\n");
+  if (raw) printBytes(output, Uint8Array.fromBase64(message.value_b64 ?? ""), "\n");
   else output.print(isJson ? JSON.stringify(message) : messageText(message, output, b64));
 }
 

@@ -144,25 +144,36 @@ export function* linesOf(
   const { topic, topicId, partitions, partition, bytes } = records;
   const { partitioner } = parseSettings(records.settingsText ?? "");
   const cursor = new RecordCursor().open(records).skipTo(records.firstOffset);
+  const place = JSON.stringify({
+    ...(topic === undefined ? { topic_id: topicId } : { topic }),
+    partition,
+  }).slice(0, -1);
+  // With these, `ayder reload` creates a topic in which a key keeps its partition, even from a selection of the lines.
+  const spread = partitioner === UNNAMED_PARTITIONER ? "" : membersOf({ partitioner });
+  const keyedSpread = partitions === undefined ? spread : spread + membersOf({ partitions });
+  // An object for each line would cost more than its text.
   while (cursor.next()) {
     if (!isWanted(cursor.offset)) continue;
     const { keyStart, keyEnd, valueStart, valueEnd, headersStart, eventTimeMs } = cursor;
-    yield JSON.stringify({
-      ...(topic === undefined ? { topic_id: topicId } : { topic }),
-      partition,
-      offset: cursor.offset,
-      timestamp_ms: cursor.timestampMs,
-      ...(eventTimeMs !== -1 && { event_time_ms: eventTimeMs }),
-      ...(keyStart >= 0 && textOrBase64("key", bytes.subarray(keyStart, keyEnd))),
-      ...(headersStart >= 0 && headerMembersOf(cursor)),
-      ...(cursor.isNull
-        ? { value: null }
-        : textOrBase64("value", bytes.subarray(valueStart, valueEnd))),
-      // With these, `ayder reload` creates a topic in which a key keeps its partition, even from a selection of the lines.
-      ...(partitioner !== UNNAMED_PARTITIONER && { partitioner }),
-      ...(keyStart >= 0 && { partitions }),
-    });
+    let line = `${place},"offset":${cursor.offset},"timestamp_ms":${cursor.timestampMs}`;
+    if (eventTimeMs !== -1) line += `,"event_time_ms":${eventTimeMs}`;
+    if (keyStart >= 0) line += contentMember("key", bytes, keyStart, keyEnd);
+    if (headersStart >= 0) line += membersOf(headerMembersOf(cursor));
+    line += cursor.isNull ? ',"value":null' : contentMember("value", bytes, valueStart, valueEnd);
+    yield `${line}${keyStart >= 0 ? keyedSpread : spread}}`;
   }
+}
+
+/** The members of an object as JSON, after a comma. */
+const membersOf = (object: object): string => `,${JSON.stringify(object).slice(1, -1)}`;
+
+/** `textOrBase64` of a range as JSON, after a comma. */
+function contentMember(name: string, bytes: Uint8Array, start: number, end: number): string {
+  const text = Buffer.prototype.toString.call(bytes, "utf8", start, end);
+  // Bytes that are not UTF-8 decode to a replacement character.
+  return text.includes("\ufffd")
+    ? membersOf(textOrBase64(name, bytes.subarray(start, end)))
+    : `,"${name}":${JSON.stringify(text)}`;
 }
 
 /** Exports bytes as a JSON field: text as it is, and other bytes as base64 in a field with the suffix `_b64`. */

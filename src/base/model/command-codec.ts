@@ -5,7 +5,14 @@
 //   kind u8 | body length u24 | body
 
 import { assert } from "../lib/assert.ts";
-import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/codecs/bytes.ts";
+import {
+  asIndex,
+  ByteWriter,
+  decodeText,
+  encodeText,
+  getU64,
+  viewOf,
+} from "../lib/codecs/bytes.ts";
 import { type Membership, parseMembership } from "./cluster.ts";
 import {
   KEYED_FIXED_BYTES,
@@ -325,8 +332,8 @@ export class CommandCursor {
   reset(bytes: Uint8Array, view: DataView, start: number, end: number): this {
     this.bytes = bytes;
     this.view = view;
-    this.#next = start;
-    this.#end = end;
+    this.#next = asIndex(start);
+    this.#end = asIndex(end);
     this.isBroken = false;
     return this;
   }

@@ -6,7 +6,7 @@
 // flags: 1 has a timestamp delta, 2 has a key, 4 has headers, 8 the value is null, 16 has an event time, 32 a header's
 // value is null, 128 has a codec. A hole, `64 | offsets, varint`, stands for records that compaction by key removed.
 
-import { sameBytes } from "../lib/codecs/bytes.ts";
+import { asIndex, sameBytes } from "../lib/codecs/bytes.ts";
 import { DamagedRecords } from "../lib/fatal.ts";
 
 /**
@@ -235,8 +235,8 @@ export class RecordCursor {
   /** Points the cursor at the records in `bytes[start, end)`, of which the first has the offset `baseOffset`. */
   reset(bytes: Uint8Array, start: number, end: number, baseOffset = 0, chunkMs = 0): this {
     this.bytes = bytes;
-    this.position = start;
-    this.end = end;
+    this.position = asIndex(start);
+    this.end = asIndex(end);
     this.offset = baseOffset - 1;
     this.#chunkMs = chunkMs;
     this.#nextOffset = undefined;
@@ -286,7 +286,7 @@ export class RecordCursor {
     this.keyStart = -1;
     this.keyEnd = -1;
     if ((flags & RECORD_HAS_KEY) !== 0) {
-      const length = this.#varint();
+      const length = this.#length();
       this.keyStart = this.position;
       this.position += length;
       this.keyEnd = this.position;
@@ -294,12 +294,12 @@ export class RecordCursor {
     this.headersStart = -1;
     this.headersEnd = -1;
     if ((flags & RECORD_HAS_HEADERS) !== 0) {
-      const length = this.#varint();
+      const length = this.#length();
       this.headersStart = this.position;
       this.position += length;
       this.headersEnd = this.position;
     }
-    const length = this.#varint();
+    const length = this.#length();
     this.valueStart = this.position;
     this.position += length;
     this.valueEnd = this.position;
@@ -344,6 +344,20 @@ export class RecordCursor {
       ((bytes[at + 4] as number) << 8) |
       (((bytes[at + 5] as number) << 24) >> 8);
     return high * 2 ** 24 + low;
+  }
+
+  /** A varint that is added to a position. Nearly all have one or two bytes, which need no double. */
+  #length(): number {
+    const { bytes, position } = this;
+    const first = bytes[position] as number;
+    if (first < 128) {
+      this.position = position + 1;
+      return first;
+    }
+    const second = bytes[position + 1] as number;
+    if (!(second < 128)) return asIndex(Math.min(this.#varint(), this.end));
+    this.position = position + 2;
+    return (first & 127) | (second << 7);
   }
 
   #varint(): number {

@@ -11,6 +11,12 @@ export const align8 = (bytes: number): number => Math.ceil(bytes / 8) * 8;
 export const viewOf = (bytes: Uint8Array): DataView =>
   new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
+/**
+ * A position in a buffer, held as an integer. Sums with file positions or sizes are often held as doubles. A view that gets one
+ * leaves Bun's optimised code at every access, without a new compilation, and is then many times as slow.
+ */
+export const asIndex = (position: number): number => position | 0;
+
 /** Writes a safe, non-negative integer as 64 bits. */
 export function putU64(view: DataView, at: number, value: number): void {
   // Not `assert`: building its message would cost more than the write.

@@ -4,7 +4,7 @@
 // run:   partition key | base offset | time | chunks | chunk…
 // chunk: 2 × offsets, + 1 for a whole batch | data bytes | time − that of the chunk before, zigzag | [plain bytes] | checksum u32
 
-import { viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { asIndex, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import type { Memory } from "../../../base/model/batches/layout.ts";
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX, putVarint, varintSize } from "../../../base/model/record.ts";
@@ -185,7 +185,7 @@ export class ChunkCursor implements Chunk {
     this.#isSorted = header.kind === ENTRY_KIND.sorted;
     this.#input = bytes;
     this.#view = view;
-    this.#at = at;
+    this.#at = asIndex(at);
     this.#end = at + header.commandBytes;
     this.#dataEnd = ENTRY_HEADER_BYTES + header.dataBytes;
     this.#left = 0;

@@ -1,7 +1,7 @@
 // The bytes of a segment: header, write frames, entries. docs/design/format.md describes the whole format. Zero is never a valid
 // first word, so that recovery can distinguish preallocated space from the log (hashicorp/raft-wal has the same rule).
 
-import { align8, getU64, isZero, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
+import { align8, asIndex, getU64, isZero, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { crc32 } from "../../../base/lib/codecs/checksum.ts";
 import { FORMAT_VERSION } from "./files.ts";
 
@@ -118,7 +118,7 @@ export function putFrame(
 
 /** Whether the magic number of a write frame (header of one disk write) is at `at`. */
 export const isFrameAt = (view: DataView, at: number): boolean =>
-  view.getUint32(at, true) === FRAME_MAGIC;
+  view.getUint32(asIndex(at), true) === FRAME_MAGIC;
 
 /**
  * Decodes the write frame (header of one disk write) at `at`, read from `position` of its segment. Returns false if there
@@ -248,8 +248,9 @@ function entryChecksum(
 }
 
 /** Decodes the log entry header at `at`. Returns false if it is invalid, or if `view` ends too early. Does not verify checksums. */
-export function readEntryHeader(view: DataView, at: number, into: EntryHeader): boolean {
-  if (at + ENTRY_HEADER_BYTES > view.byteLength) return false;
+export function readEntryHeader(view: DataView, start: number, into: EntryHeader): boolean {
+  if (start + ENTRY_HEADER_BYTES > view.byteLength) return false;
+  const at = asIndex(start);
   into.bytes = view.getUint32(at, true);
   into.checksum = view.getUint32(at + 4, true);
   into.previousChecksum = view.getUint32(at + 8, true);

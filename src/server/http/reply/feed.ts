@@ -17,7 +17,7 @@
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { PollClass, ReaderClass, ServingDependencies } from "../../serving/mod.ts";
-import { memoryOf } from "./reply-buffers.ts";
+import { heldBytesOf } from "./reply-buffers.ts";
 import { StreamEnd, type StreamSource } from "./stream-source.ts";
 
 /** What feeds need of their node. */
@@ -185,7 +185,7 @@ export class Feed {
     const { pollScheduler, replyMemory } = this.#services;
     const bytes = output instanceof StreamEnd ? output.last : output;
     const perTurn = Math.min(limits.FEED_TURN_CLIENTS, limits.TAIL_PIECE_BYTES / bytes.length);
-    const held = replyMemory.hold(this.#scope, memoryOf(bytes), () => undefined);
+    const held = replyMemory.hold(this.#scope, heldBytesOf(bytes), () => undefined);
     const behind: FeedClient[] = [];
     let [served, leftInTurn, hasRoom] = [0, 0, true];
     for (const client of this.#clients) {

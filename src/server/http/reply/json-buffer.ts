@@ -7,21 +7,22 @@
 //
 // So the buffer always has `SLACK_BYTES` beyond what was reserved. `literal`, `decimal` and `byte` need a reservation by their
 // caller, who can make one for a whole record. The other methods make their own, and keep `FRAME_BYTES` free behind their output.
+//
+// The loops add with `| 0`, which keeps positions integers (see `asIndex`) and saves the checks for overflow.
 
 import { isUtf8 } from "node:buffer";
-import { copyBytes, encodeText, viewOf } from "../../../base/lib/codecs/bytes.ts";
-import { FULL_SHARE, reuseMemory, takeMemory } from "./reply-buffers.ts";
+import { copyBytes, encodeText } from "../../../base/lib/codecs/bytes.ts";
+import { copy, type Memory, memoryOf } from "../../../base/model/batches/layout.ts";
+import { FULL_SHARE, reuseMemory, takeBuffer } from "./reply-buffers.ts";
 
 /** The most bytes of names, numbers and punctuation between two strings of a record. */
 const FRAME_BYTES = 256;
 const SLACK_BYTES = 16;
 
-/** From these lengths on, a call of native code is faster than a loop. */
-const NATIVE_COPY_BYTES = 24;
+/** From this length on, a call of native code is faster than a loop. */
 const NATIVE_BASE64_BYTES = 160;
 
-const NOTHING = new Uint8Array(0);
-const NO_VIEW = viewOf(NOTHING);
+const NOTHING = memoryOf(new Uint8Array(0));
 
 /** An ASCII text in words of eight bytes. No such word is a NaN, whose bits a copy could change. */
 export interface Literal {
@@ -87,26 +88,24 @@ export class JsonBuffer {
   /** The number of bytes written. Lower it to take some back. */
   length = 0;
   /** Taken from the pool only at the first write, because many readers may wait with an empty buffer. */
-  #bytes: Uint8Array = NOTHING;
-  #view = NO_VIEW;
+  #memory = NOTHING;
   /** The stored bytes that were read last, so that all records in them need only one view. */
-  #source: Uint8Array = NOTHING;
-  #sourceView = NO_VIEW;
+  #source = NOTHING;
 
   /** Makes room for so many bytes, and for `FRAME_BYTES` behind them. */
   reserve(bytes: number): void {
     const needed = this.length + bytes + FRAME_BYTES + SLACK_BYTES;
-    if (needed > this.#bytes.length) this.#grow(needed);
+    if (needed > this.#memory.bytes.length) this.#grow(needed);
   }
 
   byte(byte: number): void {
-    this.#bytes[this.length++] = byte;
+    this.#memory.bytes[this.length++] = byte;
   }
 
   literal({ words, length }: Literal): void {
-    const view = this.#view;
-    const at = this.length;
-    for (let i = 0; i < words.length; i++) view.setFloat64(at + 8 * i, words[i] as number, true);
+    const { view } = this.#memory;
+    const at = this.length | 0;
+    for (let i = 0; i < length; i += 8) view.setFloat64(at + i, words[i >> 3] as number, true);
     this.length = at + length;
   }
 
@@ -127,23 +126,19 @@ export class JsonBuffer {
   /** Writes any text as UTF-8. */
   text(text: string): void {
     this.reserve(Buffer.byteLength(text));
-    this.length += Buffer.prototype.write.call(this.#bytes, text, this.length);
+    this.length += Buffer.prototype.write.call(this.#memory.bytes, text, this.length);
   }
 
   /** Writes `source[start, end)` as it is. */
   raw(source: Uint8Array, start: number, end: number): void {
     this.reserve(end - start);
-    const target = this.#bytes;
-    const at = this.length;
-    if (end - start >= NATIVE_COPY_BYTES) copyBytes(source, start, end, target, at);
-    else for (let i = start; i < end; i++) target[at + i - start] = source[i] as number;
-    this.length = at + end - start;
+    this.length = copy(this.#memoryOf(source), start, end, this.#memory, this.length);
   }
 
   /** Writes `source[start, end)` as the content of a JSON string. Returns false, and writes nothing, if it is not UTF-8. */
   string(source: Uint8Array, start: number, end: number): boolean {
     this.reserve(2 * (end - start));
-    const from = this.#viewOf(source);
+    const from = this.#memoryOf(source).view;
     const before = this.length;
     /** The bits that show a byte whose encoding is still to be checked. */
     let unchecked = HIGH_BITS;
@@ -169,13 +164,13 @@ export class JsonBuffer {
     this.reserve(4 * Math.ceil((end - start) / 3));
     if (end - start >= NATIVE_BASE64_BYTES) {
       const text = Buffer.prototype.toString.call(source, "base64", start, end);
-      this.length += Buffer.prototype.write.call(this.#bytes, text, this.length, "latin1");
+      this.length += Buffer.prototype.write.call(this.#memory.bytes, text, this.length, "latin1");
       return;
     }
-    const from = this.#viewOf(source);
-    const view = this.#view;
-    let at = this.length;
-    let i = start;
+    const from = this.#memoryOf(source).view;
+    const { view } = this.#memory;
+    let at = this.length | 0;
+    let i = start | 0;
     for (; i + 4 <= end; i += 3, at += 4) view.setInt32(at, base64Of(from.getInt32(i)), true);
     if (i < end) {
       let last = 0;
@@ -189,53 +184,42 @@ export class JsonBuffer {
 
   /** Returns the bytes written so far, which are valid until the next write. */
   view(): Uint8Array {
-    return this.#bytes.subarray(0, this.length);
+    return this.#memory.bytes.subarray(0, this.length);
   }
 
   /** Returns a copy of the bytes written so far. */
   copy(): Uint8Array {
-    return this.#bytes.slice(0, this.length);
+    return this.#memory.bytes.slice(0, this.length);
   }
 
   /** Returns the bytes written so far, and begins anew. The caller passes them to `reuseMemory` once they are sent. */
   take(): Uint8Array {
-    const isFull = this.length > this.#bytes.length * FULL_SHARE;
+    const isFull = this.length > this.#memory.bytes.length * FULL_SHARE;
     const taken = isFull ? this.view() : this.copy();
-    if (isFull) this.#use(NOTHING);
+    if (isFull) this.#memory = NOTHING;
     this.length = 0;
     return taken;
   }
 
   /** Gives the memory to the pool. */
   end(): void {
-    reuseMemory(this.#bytes);
-    this.#use(NOTHING);
+    reuseMemory(this.#memory.bytes);
+    this.#memory = NOTHING;
     this.length = 0;
-  }
-
-  #use(bytes: Uint8Array): void {
-    this.#bytes = bytes;
-    this.#view = bytes === NOTHING ? NO_VIEW : viewOf(bytes);
   }
 
   #grow(needed: number): void {
     if (PAIR_LENGTHS[0x20_20] === 0) fillPairs();
-    const bytes = this.#bytes === NOTHING ? takeMemory() : this.#bytes;
-    if (needed <= bytes.length) {
-      this.#use(bytes);
-      return;
-    }
-    const larger = new Uint8Array(Math.max(needed, 2 * bytes.length));
-    copyBytes(bytes, 0, this.length, larger, 0);
-    this.#use(larger);
+    if (this.#memory === NOTHING) this.#memory = memoryOf(takeBuffer());
+    const { bytes } = this.#memory;
+    if (needed <= bytes.length) return;
+    this.#memory = memoryOf(new Uint8Array(Math.max(needed, 2 * bytes.length)));
+    copyBytes(bytes, 0, this.length, this.#memory.bytes, 0);
   }
 
-  #viewOf(source: Uint8Array): DataView {
-    if (source !== this.#source) {
-      this.#source = source;
-      this.#sourceView = viewOf(source);
-    }
-    return this.#sourceView;
+  #memoryOf(source: Uint8Array): Memory {
+    if (source !== this.#source.bytes) this.#source = memoryOf(source);
+    return this.#source;
   }
 
   /** Writes a number below 100,000,000. */
@@ -243,19 +227,19 @@ export class JsonBuffer {
     const high = (value / 10_000) | 0;
     const first = high === 0 ? value : high;
     const zeros = first >= 100 ? Number(first < 1000) : 2 + Number(first < 10);
-    this.#view.setInt32(this.length, (DIGITS[first] as number) >> (8 * zeros), true);
+    this.#memory.view.setInt32(this.length | 0, (DIGITS[first] as number) >> (8 * zeros), true);
     this.length += 4 - zeros;
     if (high > 0) this.#fourDigits(value - high * 10_000);
   }
 
   #fourDigits(value: number): void {
-    this.#view.setInt32(this.length, DIGITS[value] as number, true);
+    this.#memory.view.setInt32(this.length | 0, DIGITS[value] as number, true);
     this.length += 4;
   }
 
   /** Copies the beginning of a string that needs no escape, eight bytes at a time. Returns where it has stopped. */
   #plain(from: DataView, start: number, end: number): number {
-    const view = this.#view;
+    const { view } = this.#memory;
     let at = this.length | 0;
     let i = start | 0;
     for (; i < ((end - 7) | 0); i = (i + 8) | 0, at = (at + 8) | 0) {
@@ -274,7 +258,7 @@ export class JsonBuffer {
    * Returns where it has stopped: near the end, or near a byte that the tables lack or that has one of the bits of `unchecked`.
    */
   #pairs(from: DataView, start: number, end: number, unchecked: number): number {
-    const view = this.#view;
+    const { view } = this.#memory;
     let at = this.length | 0;
     let i = start | 0;
     for (; i < ((end - 3) | 0); i = (i + 4) | 0) {

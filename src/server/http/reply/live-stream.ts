@@ -7,7 +7,7 @@ import type { Scope } from "../../../base/model/scopes.ts";
 import type { Claim, Permit, ReplyReservation } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { Feed, type FeedClient, type FeedServices } from "./feed.ts";
-import { memoryOf, reuseMemory } from "./reply-buffers.ts";
+import { heldBytesOf, reuseMemory } from "./reply-buffers.ts";
 import type { StreamEnd, StreamSource } from "./stream-source.ts";
 
 type Services = FeedServices & Pick<HttpServices, "longPolls" | "permits">;
@@ -79,7 +79,7 @@ class LiveStream implements FeedClient {
     const { alarms, replyMemory } = this.#services;
     this.isReady = false;
     this.#own = isOwn ? chunk : undefined;
-    const bytes = isOwn ? memoryOf(chunk) : chunk.length;
+    const bytes = isOwn ? heldBytesOf(chunk) : chunk.length;
     this.#held = replyMemory.hold(this.#scope, bytes, this.#cutOff);
     this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, this.#cutOff);
     this.#controller.enqueue(chunk);

@@ -12,7 +12,7 @@ const spare: Uint8Array[] = [];
 let spareBytes = 0;
 
 /** Returns a buffer with any content, from the pool if possible. */
-export function takeMemory(): Uint8Array {
+export function takeBuffer(): Uint8Array {
   const memory = spare.pop();
   if (memory === undefined) return new Uint8Array(BYTES_FIRST);
   spareBytes -= memory.length;
@@ -20,12 +20,12 @@ export function takeMemory(): Uint8Array {
 }
 
 /** The bytes of memory that a chunk keeps. A short one is a copy, and asking for its `buffer` would allocate one. */
-export const memoryOf = (chunk: Uint8Array): number =>
+export const heldBytesOf = (chunk: Uint8Array): number =>
   chunk.length > BYTES_FIRST * FULL_SHARE ? chunk.buffer.byteLength : chunk.length;
 
 /** Gives the whole buffer of these bytes to the pool. Nothing may use it afterwards, so a chunk must have been sent. */
 export function reuseMemory(bytes: Uint8Array): void {
-  const length = memoryOf(bytes);
+  const length = heldBytesOf(bytes);
   if (length < BYTES_FIRST || length > POOLED_BYTES_MAX) return;
   if (spareBytes + length > SPARE_BYTES_MAX) return;
   spareBytes += length;

@@ -68,6 +68,9 @@ interface GrowingRange {
   chunks: number;
   readonly firstTimestampMs: number;
   lastTimestampMs: number;
+  /** The first offset of the newest chunk, and the position of its entry. After a truncation, the offset is infinite. */
+  newestOffset: number;
+  newestPosition: number;
   readonly points: IndexPoint[];
 }
 
@@ -80,6 +83,8 @@ export interface SegmentIndex {
   range(key: number): PartitionRange | undefined;
   /** A partition's last entry in the sparse index at or before `offset`; undefined when the partition has no record in the segment. */
   find(key: number, offset: number): IndexPoint | undefined;
+  /** The position of the entry with a partition's newest chunk, if that has `offset` and the index knows it. */
+  newestPosition?(key: number, offset: number): number | undefined;
   /** A partition's first entry in the segment's sparse index after `offset`; undefined if there is none. */
   findAfter(key: number, offset: number): IndexPoint | undefined;
   /** A partition's last entry in the segment's sparse index whose time is at most `timestampMs`, or else its first entry. */
@@ -142,6 +147,8 @@ export class GrowingIndex implements SegmentIndex {
     range.stored = new DiskBytes(range.stored.count + chunk.bytes);
     range.chunks += 1;
     range.lastTimestampMs = timestampMs;
+    range.newestOffset = baseOffset;
+    range.newestPosition = position;
   }
 
   #rangeOf(key: number, firstOffset: number, timestampMs: number): GrowingRange {
@@ -156,6 +163,8 @@ export class GrowingIndex implements SegmentIndex {
       chunks: 0,
       firstTimestampMs: timestampMs,
       lastTimestampMs: timestampMs,
+      newestOffset: Infinity,
+      newestPosition: 0,
       points: [],
     };
     this.#ranges.set(key, range);
@@ -176,6 +185,7 @@ export class GrowingIndex implements SegmentIndex {
       range.bytes -= chunk.batchBytes || chunk.bytes;
       range.stored = new DiskBytes(range.stored.count - chunk.bytes);
       range.chunks -= 1;
+      range.newestOffset = Infinity;
       while ((range.points.at(-1)?.baseOffset ?? -1) >= range.nextOffset) range.points.pop();
       if (range.points.length === 0) this.#ranges.delete(key);
     }
@@ -195,6 +205,11 @@ export class GrowingIndex implements SegmentIndex {
 
   find(key: number, offset: number): IndexPoint | undefined {
     return lastPoint(this.#ranges.get(key)?.points, (point) => point.baseOffset <= offset);
+  }
+
+  newestPosition(key: number, offset: number): number | undefined {
+    const range = this.#ranges.get(key);
+    return range !== undefined && offset >= range.newestOffset ? range.newestPosition : undefined;
   }
 
   findAfter(key: number, offset: number): IndexPoint | undefined {

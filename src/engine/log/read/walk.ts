@@ -247,8 +247,10 @@ export type Damaged = (segment: LiveSegment, position: number, what: string) => 
 
 /** The position in a segment before which the partition has no record at or after `offset`. */
 export function nearestPosition(segment: LiveSegment, key: number, offset: number): number {
-  const isOver = (segment.index.range(key)?.nextOffset ?? 0) <= offset;
-  return isOver ? segment.position : (segment.index.find(key, offset)?.position ?? 0);
+  const { index } = segment;
+  if ((index.range(key)?.nextOffset ?? 0) <= offset) return segment.position;
+  // A reader at the end wants the newest chunk. From the last point it would pass the entries of all other partitions.
+  return index.newestPosition?.(key, offset) ?? index.find(key, offset)?.position ?? 0;
 }
 
 /** The unit in which disk reads fail: one sector. Some disks have smaller sectors. */

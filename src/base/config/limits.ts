@@ -84,7 +84,7 @@ export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail (streaming read) is sent: large enough for throughput, small enough for each reader's memory. */
 export const TAIL_PIECE_BYTES = 262_144;
 /** Most clients that get a shared chunk in one turn. Each costs a system call. */
-export const FEED_TURN_CLIENTS = 64;
+export const FEED_TURN_CLIENTS = 32;
 /** Milliseconds that building replies for all consumers together may take in one pass of the event loop. */
 export const READ_PASS_MS = 1;
 /** About the bytes that a socket takes in a millisecond. Sending counts towards the time of a pass. */
@@ -94,6 +94,8 @@ export const READ_REST_MS = 6;
 /** Milliseconds that the turns of one class of readers may take in a pass of the event loop, and those of a class of idle ones. */
 export const POLL_PASS_MS = 3;
 export const IDLE_PASS_MS = 1;
+/** The same for giving shared chunks to live streams. The next write takes several passes, and its readers wait for each. */
+export const SHARED_PASS_MS = 1;
 /** A class in which readers queue gets at least this share of the time that other work took in the last pass, up to so many milliseconds. */
 export const POLL_PASS_SHARE = 1 / 4;
 export const POLL_PASS_MS_MAX = 8;
@@ -138,6 +140,8 @@ export const BACKUP_STALL_MS = 60_000;
 export const BACKUP_PAUSE_MS = 3;
 /** Maximum number of records that a tail (streaming read) fetches from the broker at a time. */
 export const TAIL_RECORDS_MAX = 8192;
+/** Most new records that a woken tail reads in the turn of its wake-up, ahead of the readers of backlogs. */
+export const TAIL_LIVE_RECORDS_MAX = 32;
 /** The largest `limit` of a query, or of one side of a join. */
 export const STREAM_RECORDS_MAX = 100_000;
 /** The most rows that a query or join can ask for by number. */

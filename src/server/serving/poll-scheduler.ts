@@ -17,8 +17,8 @@ export type ReaderClass = "narrow" | "wide" | "member";
  */
 export const IDLE_CLASSES = { narrow: "idleNarrow", wide: "idleWide", member: "member" } as const;
 
-/** Any class. */
-export type PollClass = ReaderClass | (typeof IDLE_CLASSES)[ReaderClass];
+/** Any class. `shared`: the turns in which one chunk is given to many live streams. */
+export type PollClass = ReaderClass | (typeof IDLE_CLASSES)[ReaderClass] | "shared";
 
 /** The class of a reader of so many partitions. */
 export const readerClassOf = (partitions: number): ReaderClass =>
@@ -50,6 +50,7 @@ export class PollScheduler {
     narrow: lineOf(limits.POLL_PASS_MS),
     wide: lineOf(limits.POLL_PASS_MS),
     member: lineOf(limits.POLL_PASS_MS),
+    shared: lineOf(limits.SHARED_PASS_MS),
     idleNarrow: lineOf(limits.IDLE_PASS_MS),
     idleWide: lineOf(limits.IDLE_PASS_MS),
   };
@@ -60,7 +61,7 @@ export class PollScheduler {
   #othersSinceMs: number | undefined;
 
   /** Begins a turn. Returns a promise if the reader must wait for it. */
-  take(readerClass: ReaderClass): Promise<void> | undefined {
+  take(readerClass: PollClass): Promise<void> | undefined {
     const line = this.#classes[readerClass];
     if (this.#tryBegin(line)) return undefined;
     return new Promise((resolve) => line.waiting.add(resolve));

@@ -37,8 +37,12 @@ export interface FeedClient {
   readonly expiresMs: number;
   /** Set once it may get no more data. */
   readonly reasonToEnd: string | undefined;
-  /** @param isOwn Whether no other client gets this chunk, so that its memory can be reused once it is sent. */
-  send(chunk: Uint8Array, isOwn: boolean): void;
+  send(chunk: Uint8Array): void;
+  /**
+   * Counts the chunk that was sent, unless the client has taken it or left.
+   * @param isOwn Whether no other client has this chunk, so that its memory can be reused once it is taken.
+   */
+  hold(chunk: Uint8Array, isOwn: boolean): void;
   end(end: StreamEnd): void;
   fail(error: unknown): void;
 }
@@ -170,11 +174,11 @@ export class Feed {
 
   /** Returns the number of clients served: the only one may have left during the step. */
   #sendAlone(output: Uint8Array | StreamEnd): number {
-    const served = this.#clients.size;
-    for (const client of this.#clients)
-      if (output instanceof StreamEnd) client.end(output);
-      else client.send(output, true);
-    return served;
+    const [client] = this.#clients;
+    if (client === undefined) return 0;
+    give(client, output);
+    if (output instanceof Uint8Array) client.hold(output, true);
+    return 1;
   }
 
   /**
@@ -184,29 +188,29 @@ export class Feed {
   async #share(output: Uint8Array | StreamEnd, before: StreamSource): Promise<number> {
     const { pollScheduler, replyMemory } = this.#services;
     const bytes = output instanceof StreamEnd ? output.last : output;
-    const perTurn = Math.min(limits.FEED_TURN_CLIENTS, limits.TAIL_PIECE_BYTES / bytes.length);
+    const fitting = Math.ceil(limits.TAIL_PIECE_BYTES / bytes.length);
+    const perTurn = Math.min(limits.FEED_TURN_CLIENTS, fitting);
     const held = replyMemory.hold(this.#scope, heldBytesOf(bytes), () => undefined);
+    const clients = this.#clients.values();
     const behind: FeedClient[] = [];
-    let [served, leftInTurn, hasRoom] = [0, 0, true];
-    for (const client of this.#clients) {
-      if (leftInTurn <= 0 && hasRoom) {
-        await pollScheduler.take(this.#readerClass);
-        leftInTurn = Math.max(1, perTurn);
-        // The server keeps a copy for each client whose socket is full. Someone is always served, or a large chunk never would be.
-        hasRoom = served === 0 || replyMemory.hasRoom(this.#scope);
+    let served = 0;
+    await pollScheduler.take("shared");
+    // Someone is always served, or a chunk that fills the memory never would be.
+    while (served === 0 || replyMemory.hasRoom(this.#scope)) {
+      const group: FeedClient[] = [];
+      for (const client of clients) {
+        if (!client.isReady || client.reasonToEnd !== undefined) behind.push(client);
+        else if (group.push(client) === perTurn) break;
       }
-      if (client.feed !== this) continue;
-      if (!hasRoom || !client.isReady || client.reasonToEnd !== undefined) {
-        behind.push(client);
-        continue;
-      }
-      if (output instanceof StreamEnd) client.end(output);
-      else client.send(output, false);
-      served += 1;
-      leftInTurn -= 1;
+      if (group.length === 0) break;
+      for (const client of group) give(client, output);
+      served += group.length;
+      await pollScheduler.take("shared");
+      // The server has written the bytes by now, and keeps a copy only for a client whose socket is full.
+      for (const client of group) client.hold(bytes, false);
     }
     held.release();
-    this.#leaveBehind(behind, before);
+    this.#leaveBehind([...behind, ...clients], before);
     return served;
   }
 
@@ -285,4 +289,9 @@ export class Feed {
     this.#cancelAlarm?.();
     this.#cancelStop();
   }
+}
+
+function give(client: FeedClient, output: Uint8Array | StreamEnd): void {
+  if (output instanceof StreamEnd) client.end(output);
+  else client.send(output);
 }

@@ -75,14 +75,18 @@ class LiveStream implements FeedClient {
     this.feed?.onReady(this);
   }
 
-  send(chunk: Uint8Array, isOwn: boolean): void {
-    const { alarms, replyMemory } = this.#services;
+  send(chunk: Uint8Array): void {
     this.isReady = false;
+    this.#controller.enqueue(chunk);
+  }
+
+  hold(chunk: Uint8Array, isOwn: boolean): void {
+    if (this.isReady || !this.#isOpen) return;
+    const { alarms, replyMemory } = this.#services;
     this.#own = isOwn ? chunk : undefined;
     const bytes = isOwn ? heldBytesOf(chunk) : chunk.length;
     this.#held = replyMemory.hold(this.#scope, bytes, this.#cutOff);
     this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, this.#cutOff);
-    this.#controller.enqueue(chunk);
   }
 
   end({ last, isCut }: StreamEnd): void {

@@ -73,6 +73,8 @@ export class TailSource implements StreamSource {
   readonly #cold = new ColdPartitions();
   /** Whether an offset was past the end of its partition, when the topic could last be asked. */
   #isPastEnd = false;
+  /** Whether the last look found nothing. The next one then has a turn of its own, that of a wake-up. */
+  #wasAtEnd = false;
   /** The last chunk, until it is counted as traffic. */
   #chunk: TailChunk | undefined;
 
@@ -161,6 +163,8 @@ export class TailSource implements StreamSource {
     if (reason !== undefined) return this.end(reason);
     const topic = this.#topic;
     const next = topic && this.#services.reading.count(() => this.#readable(topic));
+    const isWoken = this.#wasAtEnd;
+    this.#wasAtEnd = !next?.length;
     // The client learns the lost range when it resumes.
     if (next === "removed") return this.end("offset_out_of_range", true);
     if (topic === undefined || !next?.length) {
@@ -171,7 +175,7 @@ export class TailSource implements StreamSource {
     }
     const headroom = this.#services.replyMemory.waitForHeadroom(this.#request.scope);
     if (headroom !== undefined) await headroom;
-    const piece = await this.#read(topic, next);
+    const piece = await this.#read(topic, next, isWoken && this.#isNearEnd(topic, next));
     return typeof piece === "string" ? this.end(piece, true) : (piece ?? "poll again");
   }
 
@@ -222,13 +226,29 @@ export class TailSource implements StreamSource {
     return this.#request.partition ?? part;
   }
 
-  /** Reads the next chunk of the record stream, or returns the reason why it cannot be read. */
+  #isNearEnd(topic: PinnedTopic, parts: readonly number[]): boolean {
+    let records = 0;
+    for (const part of parts) {
+      const [partition, offset] = [this.#partitionOf(part), this.#offsets[part] as number];
+      if (topic.isCold(partition, offset)) return false;
+      records += topic.partition(partition).nextOffset - offset;
+    }
+    return records <= limits.TAIL_LIVE_RECORDS_MAX;
+  }
+
+  /**
+   * Reads the next chunk of the record stream, or returns the reason why it cannot be read.
+   * @param isLive Whether it is a few new records, which need not queue behind the readers of backlogs.
+   */
   async #read(
     topic: PinnedTopic,
     parts: readonly number[],
+    isLive: boolean,
   ): Promise<Uint8Array | undefined | ErrorCode> {
+    const { reading } = this.#services;
+    const make = () => this.#piece(topic, parts);
     try {
-      return await this.#services.reading.run(() => this.#piece(topic, parts));
+      return await (isLive ? reading.count(make) : reading.run(make));
     } catch (error) {
       if (!(error instanceof DamagedRecords)) throw error;
       if (error instanceof ColdFailure) return error.refusal.code;
@@ -296,11 +316,13 @@ export class TailSource implements StreamSource {
     const parts = this.#chosen(readable);
     const offsets = [...this.#offsets];
     const { TAIL_PIECE_BYTES, TAIL_RECORDS_MAX, PAGE_SHARES_MAX } = limits;
+    // Of many partitions, some wait for their turn for a number of pieces, so those are shorter.
+    const pieceBytes = TAIL_PIECE_BYTES / (readable.length > PAGE_SHARES_MAX ? 2 : 1);
     // What exceeds the piece would be read again, and records grow on their way into it.
     const most =
       parts.length === 1
-        ? { maxRecords: TAIL_RECORDS_MAX, maxBytes: TAIL_PIECE_BYTES }
-        : { maxRecords: TAIL_PIECE_BYTES / 256, maxBytes: TAIL_PIECE_BYTES / 2 };
+        ? { maxRecords: TAIL_RECORDS_MAX, maxBytes: pieceBytes }
+        : { maxRecords: pieceBytes / 256, maxBytes: pieceBytes / 2 };
     const shares = Math.min(parts.length, PAGE_SHARES_MAX);
     const reads = parts.map((part) => ({
       topic,

@@ -13,7 +13,7 @@ import { askOf, call, HEADLINE, startStored, TOPIC } from "./stored.ts";
 type Live = (binary: string, seconds: number, scale: number) => Promise<Record<string, number>>;
 
 const CROWD = { readers: 10_000, writesPerSecond: 10, limitBytes: 512 << 20 };
-const TOPICS = { count: 1000, writesPerSecond: 2000 };
+const TOPICS = { count: 1000, writesPerSecond: 2000, warmPerSecond: 8000, warmRuns: 4 };
 const WRITERS = 64;
 const CATCH_UP_READERS = 4;
 
@@ -46,7 +46,7 @@ const crowd: Live = async (binary, seconds, scale) => {
   const lanes = [listeners(port, TOPIC, readers), writers("paced", port, [TOPIC], 100)];
   const { writesPerSecond } = CROWD;
   const plan = { lanes, pids: [pid], writesPerSecond, readersPerWrite: readers };
-  const run = await warmAndRun(plan, seconds / 2, 1.5 * seconds);
+  const run = await warmAndRun(plan, 1.5 * seconds, 1.5 * seconds);
   return {
     "p50 ms": run.p50Ms,
     "p99 ms": run.p99Ms,
@@ -64,8 +64,11 @@ const topics: Live = async (binary, seconds, scale) => {
   const writing = writers("paced", port, names, 100);
   const plan = { lanes: [writing], pids: [node.pid], writesPerSecond: TOPICS.writesPerSecond };
   const lanes = [...names.map((name) => listeners(port, name, 1)), writing];
-  // The readers come first, so that their longer warm-up serves both runs.
-  const read = await warmAndRun({ ...plan, lanes, readersPerWrite: 1 }, 1.5 * seconds, seconds);
+  const followed = { ...plan, lanes, readersPerWrite: 1 };
+  // At the measured rate, compiling the code would take most of the processor time for a minute.
+  for (let i = 0; i < TOPICS.warmRuns; i++)
+    await warmAndRun({ ...followed, writesPerSecond: TOPICS.warmPerSecond }, seconds, seconds);
+  const read = await warmAndRun(followed, seconds / 2, seconds);
   const unread = await warmAndRun(plan, seconds / 4, seconds);
   const both = read.cpuMicroseconds / read.deliveries;
   const write = unread.cpuMicroseconds / unread.records;

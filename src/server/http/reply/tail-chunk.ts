@@ -45,11 +45,16 @@ export class TailChunk {
   valueBytes = 0;
   readonly #shape: TailShape;
   readonly #offsets: number[];
+  readonly #bytesMax: number;
   readonly #writer: RecordWriter;
 
-  /** @param offsets The tail's next offset in each of its partitions. The chunk moves them past what it has written. */
-  constructor(shape: TailShape, offsets: number[]) {
+  /**
+   * @param offsets The tail's next offset in each of its partitions. The chunk moves them past what it has written.
+   * @param bytesMax The size from which the chunk takes no further record.
+   */
+  constructor(shape: TailShape, offsets: number[], bytesMax: number) {
     this.#shape = shape;
+    this.#bytesMax = bytesMax;
     this.#offsets = offsets;
     this.#writer = new RecordWriter(shape.encoding);
   }
@@ -67,7 +72,7 @@ export class TailChunk {
     for (const slice of slices) {
       cursor.open(slice).skipTo(offsets[part] as number);
       while (cursor.next()) {
-        if (out.length >= limits.TAIL_PIECE_BYTES) return;
+        if (out.length >= this.#bytesMax) return;
         if (cursor.offset >= endOffset) {
           offsets[part] = endOffset;
           return;

@@ -332,7 +332,7 @@ export class TailSource implements StreamSource {
       maxBytes: Math.ceil(most.maxBytes / shares),
     }));
     const take = ({ batches }: PinnedSet): Uint8Array | undefined => {
-      const chunk = new TailChunk(this.#request, this.#offsets);
+      const chunk = new TailChunk(this.#request, this.#offsets, pieceBytes);
       this.#turn = ((parts[0] ?? 0) + 1) % this.#offsets.length;
       try {
         for (const [i, part] of parts.entries()) {

@@ -184,14 +184,19 @@ test("each chunk of a tail has the bytes of a plain encoder, and together they h
     partition: fc.option(fc.nat(255), { nil: undefined }),
   });
   const widths = fc.constantFrom(1, 2, 8, limits.TAIL_ID_PARTITIONS_MAX, 33, 256);
-  const cuts = fc.tuple(fc.nat(255), fc.nat(3), fc.option(fc.nat(8), { nil: undefined }));
+  const cuts = fc.tuple(
+    fc.nat(255),
+    fc.nat(3),
+    fc.option(fc.nat(8), { nil: undefined }),
+    fc.constantFrom(1, 100, 1000, 20_000, limits.TAIL_PIECE_BYTES),
+  );
   fc.assert(
     fc.property(
       partitionOf,
       shapes,
       widths,
       cuts,
-      (drawn, shape, width, [index, skipped, kept]) => {
+      (drawn, shape, width, [index, skipped, kept, bytesMax]) => {
         const isWhole = shape.partition === undefined;
         const part = isWhole ? index % width : 0;
         const { slices, all, end } = stored(drawn, shape.partition ?? part);
@@ -219,16 +224,12 @@ test("each chunk of a tail has the bytes of a plain encoder, and together they h
         const left = all.filter(({ offset }) => offset >= from && offset < to);
 
         do {
-          const chunk = new TailChunk(shape, offsets);
+          const chunk = new TailChunk(shape, offsets, bytesMax);
           chunk.append(part, slices, to);
           const bytes = chunk.finish() ?? utf8("");
 
           const wanted = [];
-          for (
-            let size = 0;
-            left.length > 0 && size < limits.TAIL_PIECE_BYTES;
-            size += wanted.at(-1).length
-          )
+          for (let size = 0; left.length > 0 && size < bytesMax; size += wanted.at(-1).length)
             wanted.push(plain(left.shift()));
           expect(chunk.records).toBe(wanted.length);
           if (isLong && shape.form === "events" && wanted.length > 0)

@@ -17,8 +17,8 @@ import { type Data, DIMENSIONS, type Dimension, HEADLINE, startStored } from "./
 
 /** The forms that the default run reads from other data than the headline's: the cheapest one, and one in JSON. */
 const USUAL_FORMS = ["raw", "consume"];
-/** Turns of each form that are discarded. */
-const WARM_TURNS = 2;
+/** Turns of each form that are discarded. The code of a request takes some seconds to be compiled. */
+const WARM_TURNS = 10;
 
 const { values } = parseArgs({
   options: {

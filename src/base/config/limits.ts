@@ -82,7 +82,7 @@ export const LINES_KEEP_ALIVE_MS = 4000;
 /** Most partitions for which every server-sent event of a tail (streaming read) has an id. The id lists all offsets, about 8 bytes each. */
 export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail (streaming read) is sent: large enough for throughput, small enough for each reader's memory. */
-export const TAIL_PIECE_BYTES = 262_144;
+export const TAIL_PIECE_BYTES = 131_072;
 /** Most clients that get a shared chunk in one turn. Each costs a system call. */
 export const FEED_TURN_CLIENTS = 32;
 /** Milliseconds that building replies for all consumers together may take in one pass of the event loop. */

@@ -210,11 +210,10 @@ export class JsonBuffer {
 
   #grow(needed: number): void {
     if (PAIR_LENGTHS[0x20_20] === 0) fillPairs();
-    if (this.#memory === NOTHING) this.#memory = memoryOf(takeBuffer());
     const { bytes } = this.#memory;
-    if (needed <= bytes.length) return;
-    this.#memory = memoryOf(new Uint8Array(Math.max(needed, 2 * bytes.length)));
+    this.#memory = takeBuffer(needed);
     copyBytes(bytes, 0, this.length, this.#memory.bytes, 0);
+    reuseMemory(bytes);
   }
 
   #memoryOf(source: Uint8Array): Memory {

@@ -16,7 +16,7 @@ export class StreamEnd {
 
 /**
  * The next output of a streamed reply: a chunk, the end, or undefined if there is nothing yet. `poll again`: no output yet, but
- * more data to scan. A chunk has its buffer to itself, because that is reused once the chunk is sent.
+ * more data to scan.
  */
 export type NextChunk = Uint8Array | StreamEnd | "poll again" | undefined;
 

@@ -316,13 +316,11 @@ export class TailSource implements StreamSource {
     const parts = this.#chosen(readable);
     const offsets = [...this.#offsets];
     const { TAIL_PIECE_BYTES, TAIL_RECORDS_MAX, PAGE_SHARES_MAX } = limits;
-    // Of many partitions, some wait for their turn for a number of pieces, so those are shorter.
-    const pieceBytes = TAIL_PIECE_BYTES / (readable.length > PAGE_SHARES_MAX ? 2 : 1);
     // What exceeds the piece would be read again, and records grow on their way into it.
     const most =
       parts.length === 1
-        ? { maxRecords: TAIL_RECORDS_MAX, maxBytes: pieceBytes }
-        : { maxRecords: pieceBytes / 256, maxBytes: pieceBytes / 2 };
+        ? { maxRecords: TAIL_RECORDS_MAX, maxBytes: TAIL_PIECE_BYTES }
+        : { maxRecords: TAIL_PIECE_BYTES / 256, maxBytes: TAIL_PIECE_BYTES / 2 };
     const shares = Math.min(parts.length, PAGE_SHARES_MAX);
     const reads = parts.map((part) => ({
       topic,
@@ -332,7 +330,7 @@ export class TailSource implements StreamSource {
       maxBytes: Math.ceil(most.maxBytes / shares),
     }));
     const take = ({ batches }: PinnedSet): Uint8Array | undefined => {
-      const chunk = new TailChunk(this.#request, this.#offsets, pieceBytes);
+      const chunk = new TailChunk(this.#request, this.#offsets, TAIL_PIECE_BYTES);
       this.#turn = ((parts[0] ?? 0) + 1) % this.#offsets.length;
       try {
         for (const [i, part] of parts.entries()) {

@@ -211,7 +211,7 @@ export class JsonBuffer {
   #grow(needed: number): void {
     if (PAIR_LENGTHS[0x20_20] === 0) fillPairs();
     const { bytes } = this.#memory;
-    this.#memory = takeBuffer(needed);
+    this.#memory = takeBuffer(Math.max(needed, 2 * bytes.length));
     copyBytes(bytes, 0, this.length, this.#memory.bytes, 0);
     reuseMemory(bytes);
   }

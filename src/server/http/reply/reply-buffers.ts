@@ -33,8 +33,9 @@ export function takeBuffer(bytes: number): Memory {
     found.isSpare = false;
     return found;
   }
+  if (size > POOLED_BYTES_MAX) return memoryOf(new Uint8Array(bytes));
   const made = { ...memoryOf(new Uint8Array(size)), isSpare: false };
-  if (size <= POOLED_BYTES_MAX) pooled.set(made.bytes.buffer, made);
+  pooled.set(made.bytes.buffer, made);
   return made;
 }
 

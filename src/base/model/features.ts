@@ -14,7 +14,9 @@ export const FEATURE = {
   packedRecordsBound: 9,
   /** The settings of a queue say that its owner has chosen to let it lose jobs. */
   lossyQueues: 9,
+  /** The ids of events and the cursors of lists name their log and their topic (`event-ids.ts`). Older nodes would refuse them. */
+  positionOrigins: 10,
 } as const;
 
 /** The highest feature level that this program supports. */
-export const FEATURE_LEVEL = 9;
+export const FEATURE_LEVEL = 10;

@@ -12,7 +12,7 @@ export interface StreamOptions {
   readonly timeoutMs?: CallOptions["timeoutMs"];
 }
 
-/** A block of a stream. Comments have an `id` too. */
+/** A block of a stream. One that only sets the `id` has no `data`. */
 export interface StreamEvent {
   /** `open` begins each connection. */
   readonly name: string;
@@ -88,5 +88,7 @@ function eventOf(block: string): StreamEvent {
     else if (block.startsWith("id: ", at)) id = block.slice(at + 4, end);
     else if (block.startsWith("event: ", at)) name = block.slice(at + 7, end);
   }
+  // The id of an expired token's end is bare, and its data has the whole one.
+  if (name === "end") id = JSON.parse(data ?? "{}").last_event_id ?? id;
   return { name, id, data };
 }

@@ -50,6 +50,12 @@ export type KeyEvent = { readonly batchId: number } & (
   | { readonly kind: "ready" }
 );
 
+/** The first batch of a watch, and the id that also names its log. */
+interface WatchStart {
+  readonly from: number | undefined;
+  readonly id?: string | undefined;
+}
+
 /** A name, split at its first slash. */
 interface KeyName {
   /** With its slash, as the caller wrote it. */
@@ -173,7 +179,7 @@ export class Keys {
     checkWatch(options);
     const { from, signal } = options;
     try {
-      const first = from === "start" ? (yield* this.#existing(place, options)) + 1 : from;
+      const first = from === "start" ? yield* this.#existing(place, options) : { from };
       for await (const change of this.#changes(place, first, options)) {
         if (signal?.aborted === true) return;
         yield change;
@@ -183,20 +189,21 @@ export class Keys {
     }
   }
 
-  /** Returns the batch up to which it has covered all changes. Unlike a node's stream, a listing resumes in its middle. */
-  async *#existing(place: KeyName, options: StreamOptions): AsyncGenerator<KeyEvent, number> {
+  /** Returns where the changes follow that it has not covered. Unlike a node's stream, a listing resumes in its middle. */
+  async *#existing(place: KeyName, options: StreamOptions): AsyncGenerator<KeyEvent, WatchStart> {
     let batchId: number | undefined;
+    let id: string | undefined;
     for await (const page of this.#pages(place, options)) {
-      batchId ??= page.batch_id;
+      if (batchId === undefined) [batchId, id] = [page.batch_id, page.last_event_id];
       for (const wire of page.keys) yield changeOf(place, "put", { ...wire, batch_id: batchId });
     }
     yield { kind: "ready", batchId: batchId ?? 0 };
-    return batchId ?? 0;
+    return { from: (batchId ?? 0) + 1, id };
   }
 
-  async *#changes(place: KeyName, from: number | undefined, options: StreamOptions) {
+  async *#changes(place: KeyName, { from, id: firstId }: WatchStart, options: StreamOptions) {
     const path = place.path + queryOf({ watch: 1, prefix: place.rest || undefined, from });
-    let lastId: string | undefined;
+    let lastId = firstId;
     // Only the last change of a batch has an id. After a reconnect, the node sends the whole batch again.
     let held: KeyEvent[] = [];
     for await (const events of followEvents(this.#cluster, path, () => lastId, options))

@@ -30,6 +30,8 @@ const checkTail = optionCheck<TailOptions>("tail", {
 
 /** The id that stands for the first record of every partition. */
 const FROM_FIRST = "-1";
+/** The offsets of an id, and what names their log and their topic. */
+const ID = /^(.*?)(:[a-z].*)?$/;
 
 /** Yields each record once, and those of a partition in order. */
 export async function* tail(
@@ -45,8 +47,9 @@ export async function* tail(
   const given = typeof from === "object" && !(from instanceof Date) ? from : {};
   const lastId = (): string | undefined => {
     if (beyond.size === 0) return id;
-    const before = id === undefined ? given : id === FROM_FIRST ? {} : offsetsIn(id);
-    return offsetsText({ ...before, ...Object.fromEntries(beyond) });
+    const [, position, origin = ""] = ID.exec(id ?? "") ?? [];
+    const before = !position ? given : position === FROM_FIRST ? {} : offsetsIn(position);
+    return offsetsText({ ...before, ...Object.fromEntries(beyond) }) + origin;
   };
   for await (const events of followEvents(cluster, pathOf(topic, options, given), lastId, options))
     for (const event of events) {

@@ -18,6 +18,7 @@ import { LISTENER_PLANTED } from "./listeners/planted.ts";
 import { runListenerSeed } from "./listeners/run-seed.ts";
 import { NODE_FEATURES } from "./plan.ts";
 import { PLANTED } from "./planted.ts";
+import { POSITION_PLANTED, runPositionSeed } from "./positions/world.ts";
 import { RIGHTS_PLANTED } from "./rights/planted.ts";
 import { runRightsSeed } from "./rights/world.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
@@ -41,6 +42,7 @@ export const SIMULATORS = {
   watch: { run: runWatchSeed, chances: COMPRESSION, bugs: PLANTS },
   disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
   rights: { run: runRightsSeed, chances: {}, bugs: RIGHTS_PLANTED },
+  positions: { run: runPositionSeed, chances: {}, bugs: POSITION_PLANTED },
   fairness: { run: runFairnessSeed, chances: FAIRNESS_FEATURES, bugs: FAIRNESS_PLANTED },
   availability: {
     run: runAvailabilitySeed,

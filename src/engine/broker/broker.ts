@@ -250,6 +250,11 @@ export class Broker {
     return logIdOf(this.replica);
   }
 
+  /** The batch id of the last entry in the log of this node, which may not be committed yet. */
+  get lastBatchId(): number {
+    return this.replica.raft.lastIndex;
+  }
+
   /** The batch id (log index) of the last entry that this node has applied. Reads include the changes of that entry. */
   get appliedBatchId(): number {
     return this.replica.appliedIndex;

@@ -47,12 +47,14 @@ export function grantInUrl(
   doc: RouteDoc,
   { url }: Request,
 ): Grant | undefined {
-  const isStream =
-    doc.isStream === true ||
-    (doc.isStream === "watch" && /[?&]watch=(?:1|true|yes)(?:&|$)/i.test(url));
-  const token = isStream ? tokenInUrl(url) : undefined;
+  const token = isStream(doc, url) ? tokenInUrl(url) : undefined;
   return token === undefined ? undefined : authority.signedGrant(token);
 }
+
+/** Whether a request to a route asks for a stream of events. */
+export const isStream = (doc: RouteDoc, url: string): boolean =>
+  doc.isStream === true ||
+  (doc.isStream === "watch" && /[?&]watch=(?:1|true|yes)(?:&|$)/i.test(url));
 
 const tokenInUrl = (url: string): string | undefined => /[?&]access_token=([^&]+)/.exec(url)?.[1];
 

@@ -16,9 +16,10 @@ import { assert } from "../../base/lib/assert.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { type Grant, Overtaken, PUBLIC_GRANT, SLIGHT_BYTES } from "../serving/mod.ts";
-import { accessRefusal, grantInUrl, grantOf, verifying } from "./access.ts";
+import { accessRefusal, grantInUrl, grantOf, isStream, verifying } from "./access.ts";
 import { afterBody } from "./body/read-on.ts";
 import { confirmedRefusal, failed, revealsState } from "./failures.ts";
+import { retryLater } from "./reply/event-stream.ts";
 import {
   type Call,
   type Handler,
@@ -124,6 +125,8 @@ export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): R
       const admitted = admit(request, params, heldSinceNs !== undefined);
       if (!admitted.ok) {
         const { error } = admitted;
+        if (error.code === "rate_limited" && isStream(doc, request.url))
+          return finish(retryLater(request, admitted), request, startedNs);
         const login = error.code === "unauthorized" ? verifying(services, request) : undefined;
         if (login === undefined) return refused(error);
         return login.then((verified) =>

@@ -1,7 +1,7 @@
-// Runs the manual's configurations of nginx and Caddy before three nodes. Only addresses and the certificate's folder are replaced.
+// Runs the manual's configurations of nginx and Caddy before three nodes.
 
 import { expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
@@ -9,39 +9,9 @@ import { launchBrowser, visit } from "../../support/process/browser.ts";
 import { CLUSTER_MS_MAX, startCluster } from "../../support/process/cluster.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { program, waitUntil } from "../../support/process/node.ts";
+import { PROXIES, startProxy } from "../../support/process/proxy.ts";
 
-const PAGE = readFileSync(`${import.meta.dir}/../../../docs/operating/deploy.md`, "utf8");
 const NAMES = ["https://x/a", "a/../b", "a/./b/", "/a", "a%2Fb/c", "a\\b", "ä ?#+;/x", "../x"];
-/** What surrounds each configuration, and the command that runs it. */
-const PROXIES = {
-  nginx: (text, dir) => [
-    `daemon off; master_process off; pid ${dir}/pid; events {} http { access_log off; client_body_temp_path ${dir}; ${text} }`,
-    ["nginx", "-e", `${dir}/log`, "-c"],
-  ],
-  Caddy: (text) => [
-    `{\nadmin off\nauto_https off\ndefault_bind 127.0.0.1\n}\n${text}`,
-    ["caddy", "run", "--adapter", "caddyfile", "--config"],
-  ],
-};
-
-async function startProxy(name, { nodes }, dir, port) {
-  await Bun.$`openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost -keyout site.key -out site.pem`
-    .cwd(dir)
-    .quiet();
-  const printed = new RegExp(`## ${name}\n.*?\`\`\`text\n(.*?)\`\`\``, "s").exec(PAGE)[1];
-  const text = printed
-    .replace(/10\.0\.0\.(\d):1109/g, (_, number) => new URL(nodes[number - 1].url).host)
-    .replace("listen 443", `listen 127.0.0.1:${port}`)
-    .replace("example.com {", `localhost:${port} {`)
-    .replaceAll("/etc/ssl", dir);
-  const [whole, command] = PROXIES[name](text, dir);
-  writeFileSync(`${dir}/conf`, whole);
-  return Bun.spawn([...command, `${dir}/conf`], {
-    env: { PATH: process.env["PATH"], HOME: dir },
-    stderr: "ignore",
-    killSignal: "SIGKILL",
-  });
-}
 
 async function useRecords(ask) {
   const produce = async (body) =>

@@ -3,6 +3,7 @@
 
 import { deepStrictEqual, ok } from "node:assert";
 import { holdersOf } from "../../../src/base/config/mod.ts";
+import { eventIdIn } from "../../../src/server/http/event-ids.ts";
 import type { Prng } from "../../support/prng.ts";
 import type { EventLoop } from "./event-loop.ts";
 import { type HttpRequest, targetOf } from "./http-requests.ts";
@@ -179,7 +180,9 @@ class Reader {
 
   #judgeId(id: string): void {
     const { partition } = this.shape;
-    const pairs = partition === undefined ? id.split(",") : [`${partition}:${Number(id) + 1}`];
+    const { position } = eventIdIn(id);
+    const pairs =
+      partition === undefined ? position.split(",") : [`${partition}:${Number(position) + 1}`];
     for (const [at, offset] of pairs.map((pair) => pair.split(":").map(Number)))
       this.#moveTo(at, offset);
   }

@@ -181,16 +181,17 @@ async def _changes(
     cluster: Cluster, prefix: str, start: Literal["existing"] | int | None
 ) -> AsyncGenerator[list[KeyEvent], None]:
     namespace, path, rest = _place_of(prefix)
+    known: str | None = None
     if start == "existing":
         batch_id = None
         # Unlike a node's stream, a listing resumes in its middle.
         async for page in pages(cluster, path, values=1, limit=1000, prefix=rest or None):
-            batch_id = page["batch_id"] if batch_id is None else batch_id
+            if batch_id is None:
+                batch_id, known = page["batch_id"], page.get("last_event_id")
             listed = [Entry(namespace, wire) for wire in page["keys"]]
             yield [KeyEvent("put", batch_id, entry.key, entry) for entry in listed]
         yield [KeyEvent("ready", batch_id or 0)]
         start = (batch_id or 0) + 1
-    known: str | None = None
     # Only the last change of a batch has an id. A new connection sends the whole batch again.
     held: list[KeyEvent] = []
     path += query_of(watch=1, prefix=rest or None, **{"from": start})

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
 from datetime import datetime
@@ -20,6 +21,8 @@ Event = dict[str, str]
 
 # The id that stands for the first record of every partition.
 FROM_FIRST = "-1"
+# Parts the offsets of an id from what names their log and their topic.
+_ORIGIN = re.compile(":(?=[a-z])")
 
 
 async def follow(
@@ -57,6 +60,9 @@ def _event_of(block: bytes) -> Event:
     for line in block.decode().split("\n"):
         name, _, value = line.partition(": ")
         event[name] = value
+    # The id of an expired token's end is bare, and its data has the whole one.
+    if event.get("event") == "end" and (whole := json.loads(event["data"]).get("last_event_id")):
+        event["id"] = whole
     return event
 
 
@@ -130,9 +136,10 @@ async def _records(
     def last_id() -> str | None:
         if not beyond:
             return known
-        pairs = [] if known in (None, FROM_FIRST) else str(known).split(",")
+        position, *origin = _ORIGIN.split(known or FROM_FIRST, maxsplit=1)
+        pairs = [] if position == FROM_FIRST else position.split(",")
         before = {int(pair.split(":")[0]): int(pair.split(":")[1]) for pair in pairs}
-        return _offsets_text((first if known is None else before) | beyond)
+        return ":".join([_offsets_text((first if known is None else before) | beyond), *origin])
 
     if start == "latest":
         query = query_of(encoding="b64")

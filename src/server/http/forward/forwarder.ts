@@ -82,8 +82,10 @@ export class Forwarder {
 
   /** Whether this request is forwarded, not redirected, if only the leader can answer it. */
   takes({ headers, url }: Request): boolean {
+    // After a redirect to another node, a browser sends the origin `null`, which no node allows.
+    const cannotFollow = isIngest(url) || headers.has("origin");
     const isWanted =
-      this.#config.cluster?.isForwarding || headers.get(WANTS_FORWARD) === "1" || isIngest(url);
+      this.#config.cluster?.isForwarding || headers.get(WANTS_FORWARD) === "1" || cannotFollow;
     return isWanted && !headers.has(FORWARDED_BY);
   }
 

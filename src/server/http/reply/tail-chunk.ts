@@ -2,11 +2,12 @@
 //
 //   raw      hi\n
 //   lines    {"offset":7,…}\n
-//   events   id: 7\ndata: {"offset":7,…}\n\n         in a tail of that partition
-//            id: 0:3,1:8\ndata: {"offset":7,…}\n\n   in a tail of the topic
+//   events   id: 7:kqzvma.5\ndata: {"offset":7,…}\n\n         in a tail of that partition
+//            id: 0:3,1:8:bdwtrx.5\ndata: {"offset":7,…}\n\n   in a tail of the topic
 
 import { limits } from "../../../base/config/mod.ts";
 import { RecordCursor, type RecordSlice } from "../../../base/model/record.ts";
+import { signalText } from "./event-stream.ts";
 import { type Literal, literalOf } from "./json-buffer.ts";
 import { type Encoding, RecordWriter } from "./record-writer.ts";
 
@@ -30,14 +31,18 @@ interface IdLine {
 
 const NEWLINE = 10;
 const DATA = literalOf("data: ");
-const PARTITION_ID: IdLine = { before: literalOf("id: "), ahead: 0, after: literalOf("\n") };
-const ONLY_PARTITION_ID: IdLine = { ...PARTITION_ID, before: literalOf("id: 0:"), ahead: 1 };
+const ID = literalOf("id: ");
+const FIRST_PARTITION_ID = literalOf("id: 0:");
 
 const cursor = new RecordCursor();
 
 /** Offsets by partition, as requests and event ids state them: `0:5,1:0`. */
 export const offsetsText = (offsets: readonly number[]): string =>
   offsets.map((offset, partition) => `${partition}:${offset}`).join();
+
+/** With many partitions an id would be longer than most records, so it is sent only at the end of a chunk. */
+export const hasLongIds = (offsets: readonly number[]): boolean =>
+  offsets.length > limits.TAIL_ID_PARTITIONS_MAX;
 
 /** One chunk of a tail, while it is built. */
 export class TailChunk {
@@ -46,13 +51,16 @@ export class TailChunk {
   readonly #shape: TailShape;
   readonly #offsets: number[];
   readonly #bytesMax: number;
+  readonly #origin: string;
   readonly #writer: RecordWriter;
 
   /**
    * @param offsets The tail's next offset in each of its partitions. The chunk moves them past what it has written.
    * @param bytesMax The size from which the chunk takes no further record.
+   * @param origin What follows the position in an id.
    */
-  constructor(shape: TailShape, offsets: number[], bytesMax: number) {
+  constructor(shape: TailShape, offsets: number[], bytesMax: number, origin: string) {
+    this.#origin = origin;
     this.#shape = shape;
     this.#bytesMax = bytesMax;
     this.#offsets = offsets;
@@ -93,28 +101,24 @@ export class TailChunk {
   finish(): Uint8Array | undefined {
     const { out } = this.#writer;
     if (this.records === 0) return undefined;
-    // A server-sent event without data only sets the id with which a client reconnects.
-    if (this.#shape.form === "events" && this.#hasLongIds)
-      out.text(`id: ${offsetsText(this.#offsets)}\n\n`);
+    if (this.#shape.form === "events" && hasLongIds(this.#offsets))
+      out.text(signalText("position", offsetsText(this.#offsets) + this.#origin));
     const chunk = out.take();
     out.end();
     return chunk;
   }
 
-  /** With many partitions an id would be longer than most records, so it is sent only at the end of a chunk. */
-  get #hasLongIds(): boolean {
-    return this.#offsets.length > limits.TAIL_ID_PARTITIONS_MAX;
-  }
-
   #idLineOf(part: number): IdLine | undefined {
-    if (this.#shape.partition !== undefined) return PARTITION_ID;
-    if (this.#offsets.length === 1) return ONLY_PARTITION_ID;
-    if (this.#hasLongIds) return undefined;
+    const end = `${this.#origin}\n`;
+    if (this.#shape.partition !== undefined) return { before: ID, ahead: 0, after: literalOf(end) };
+    if (this.#offsets.length === 1)
+      return { before: FIRST_PARTITION_ID, ahead: 1, after: literalOf(end) };
+    if (hasLongIds(this.#offsets)) return undefined;
     let [before, after] = ["id: ", ""];
     for (const [other, offset] of this.#offsets.entries())
       if (other < part) before += `${other}:${offset},`;
       else if (other > part) after += `,${other}:${offset}`;
-    return { before: literalOf(`${before}${part}:`), ahead: 1, after: literalOf(`${after}\n`) };
+    return { before: literalOf(`${before}${part}:`), ahead: 1, after: literalOf(after + end) };
   }
 
   #event(id: IdLine | undefined): void {

@@ -20,10 +20,11 @@ import {
   recordsGate,
   WaitingLine,
 } from "../../serving/mod.ts";
+import { END_MARK, originOf } from "../event-ids.ts";
 import type { HttpServices } from "../services.ts";
 import { commentAt, endAt } from "./event-stream.ts";
 import { type NextChunk, StreamEnd, type StreamSource } from "./stream-source.ts";
-import { offsetsText, TailChunk, type TailShape } from "./tail-chunk.ts";
+import { hasLongIds, offsetsText, TailChunk, type TailShape } from "./tail-chunk.ts";
 
 /** The parameters of a tail (streaming read): the topic and partition to follow, and the output format. */
 export interface TailRequest extends TailShape {
@@ -48,9 +49,14 @@ export interface TailStart {
 const EMPTY_LINE = Uint8Array.of(10);
 
 const COMPLETE = "complete";
-const TOPIC_DELETED = "topic_deleted";
+/** The reason with which a stream ends whose topic is gone, even if another has its name now. */
+export const TOPIC_DELETED = "topic_deleted";
 /** The event id that resumes at the first record of every partition. */
-const FROM_FIRST = "-1";
+export const FROM_FIRST = "-1";
+
+/** What a tail reads, for the origin of its ids. */
+export const subjectOf = (name: string, partition: number | undefined): string =>
+  `tail ${name} ${partition}`;
 
 /** The reason with which a stream ends when its topic cannot be read any more. */
 const reasonOf = ({ code }: Refusal): string =>
@@ -75,6 +81,8 @@ export class TailSource implements StreamSource {
   #isPastEnd = false;
   /** Whether the last look found nothing. The next one then has a turn of its own, that of a wake-up. */
   #wasAtEnd = false;
+  /** What follows the position in an id, when the topic could last be asked. */
+  #origin = "";
   /** The last chunk, until it is counted as traffic. */
   #chunk: TailChunk | undefined;
 
@@ -95,7 +103,9 @@ export class TailSource implements StreamSource {
   }
 
   get startsWithHello(): boolean {
-    return this.#request.form === "events" && this.#request.isRelative;
+    const { form, isRelative } = this.#request;
+    // The records before the first long id have none, so a client could not say where they are from.
+    return form === "events" && (isRelative || hasLongIds(this.#offsets));
   }
 
   /** The event id that resumes the stream where it is now. Undefined past the end, where an id would mean a deleted topic. */
@@ -103,13 +113,25 @@ export class TailSource implements StreamSource {
     const topic = this.#topic;
     if (topic === undefined) return FROM_FIRST;
     const { refusal } = topic;
-    if (refusal === undefined)
+    if (refusal === undefined) {
+      this.#noteOrigin(topic);
       this.#isPastEnd = this.#offsets.some(
         (offset, part) => offset > topic.writtenOffset(this.#partitionOf(part)),
       );
+    }
     if (this.#isPastEnd || refusal?.code === "topic_not_found") return undefined;
     const { partition } = this.#request;
-    return partition === undefined ? offsetsText(this.#offsets) : `${(this.#offsets[0] ?? 0) - 1}`;
+    const position =
+      partition === undefined ? offsetsText(this.#offsets) : (this.#offsets[0] ?? 0) - 1;
+    return `${position}${this.#origin}`;
+  }
+
+  #noteOrigin(topic: PinnedTopic): void {
+    this.#origin ||= originOf(
+      topic.broker,
+      subjectOf(topic.name, this.#request.partition),
+      topic.id,
+    );
   }
 
   get place(): string | undefined {
@@ -124,6 +146,7 @@ export class TailSource implements StreamSource {
     const start = { topic: this.#topic, offsets: this.#offsets };
     const fork = new TailSource(this.#services, this.#request, start);
     fork.#isPastEnd = this.#isPastEnd;
+    fork.#origin = this.#origin;
     return fork;
   }
 
@@ -267,16 +290,16 @@ export class TailSource implements StreamSource {
       if (found === undefined) return undefined;
       if (partition !== undefined && partition >= found.partitions) return "partition_not_found";
       this.#topic = found;
-      this.#offsets = [];
+      this.#offsets = partitionsOf(found, partition).map((at) => found.partition(at).startOffset);
     }
     const topic = this.#topic;
     const refusal = topic.refusal ?? recordsGate(services, topic);
     if (services.lifecycle.isStopping && refusal?.code !== "topic_not_found") return "stopping";
     if (refusal !== undefined) return reasonOf(refusal);
-    if (this.#ends !== undefined) return undefined;
-    // Partitions that are new to this stream, because the topic was created or extended, are read from their first record on.
-    for (const added of partitionsOf(topic, partition).slice(this.#offsets.length))
-      this.#offsets.push(topic.partition(added).startOffset);
+    this.#noteOrigin(topic);
+    if (this.#ends !== undefined || partition !== undefined) return undefined;
+    // All records of an added partition are due, so one that retention has deleted meanwhile is a loss.
+    while (this.#offsets.length < topic.partitions) this.#offsets.push(0);
     return undefined;
   }
 
@@ -289,7 +312,10 @@ export class TailSource implements StreamSource {
       return new StreamEnd(new Uint8Array(0), isCut);
     }
     // If the topic was deleted, reset the event id: Server-Sent Events clients reconnect with the last id, which is an offset in the deleted topic.
-    return endAt(reason, reason === TOPIC_DELETED ? FROM_FIRST : this.#position());
+    if (reason === TOPIC_DELETED) return endAt(reason, FROM_FIRST);
+    const id = this.#position();
+    const isMarked = reason === COMPLETE && id !== undefined && this.#origin !== "";
+    return endAt(reason, isMarked ? id + END_MARK : id);
   }
 
   subscribe(wake: () => void): () => void {
@@ -330,7 +356,7 @@ export class TailSource implements StreamSource {
       maxBytes: Math.ceil(most.maxBytes / shares),
     }));
     const take = ({ batches }: PinnedSet): Uint8Array | undefined => {
-      const chunk = new TailChunk(this.#request, this.#offsets, TAIL_PIECE_BYTES);
+      const chunk = new TailChunk(this.#request, this.#offsets, TAIL_PIECE_BYTES, this.#origin);
       this.#turn = ((parts[0] ?? 0) + 1) % this.#offsets.length;
       try {
         for (const [i, part] of parts.entries()) {

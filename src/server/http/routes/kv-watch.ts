@@ -1,18 +1,19 @@
 // Streams the changes to a key-value namespace as Server-Sent Events. The changes are read from the log by index, so a
-// client that reconnects misses none. The `id` of an event is the batch id (log index) of the last entry that was sent
-// completely.
+// client that reconnects misses none. The position in an event's `id` is the batch id (log index) of the last entry that was
+// sent completely.
 
 import { limits } from "../../../base/config/mod.ts";
 import { assert } from "../../../base/lib/assert.ts";
 import { decodeText } from "../../../base/lib/codecs/bytes.ts";
-import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { fail, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { KeyChange, KeyChangesFound } from "../../../engine/broker/mod.ts";
+import type { Broker, KeyChange, KeyChangesFound } from "../../../engine/broker/mod.ts";
 import { outcomeOf, readGate, resultOf } from "../../serving/mod.ts";
 import { claimOf } from "../access.ts";
-import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
+import { originOf, otherOrigin, resumedAt, tagOf } from "../event-ids.ts";
+import { commentAt, EVENT_HEADERS, endAt, retryLater, signalText } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
 import { openStream } from "../reply/live-stream.ts";
 import type { NextChunk, StreamEnd, StreamSource } from "../reply/stream-source.ts";
@@ -27,7 +28,14 @@ export interface WatchRequest {
   readonly encoding: KeyEncoding;
   /** The batch id (log index) at which a key watch starts; `start`: send all existing keys first; undefined: only future changes. */
   readonly from: number | "start" | undefined;
+  readonly lastEventId: string | undefined;
 }
+
+const subjectOf = (namespace: string): string => `keys ${namespace}`;
+
+/** What follows the batch id in the id of an event. */
+export const watchOriginOf = (broker: Broker, namespace: string): string =>
+  originOf(broker, subjectOf(namespace));
 
 /** Replies with a stream of the changes to a namespace's keys. */
 export async function watchKeys(
@@ -38,61 +46,59 @@ export async function watchKeys(
   return retryLater(call.request, await resultOf(() => open(services, call, asked)));
 }
 
-function open(services: HttpServices, call: Call, asked: WatchRequest): Outcome | Promise<Outcome> {
+async function open(services: HttpServices, call: Call, asked: WatchRequest): Promise<Outcome> {
   const { request, grant } = call;
   const refusal = readGate(services) ?? services.broker.staleGate();
   if (refusal !== undefined) return fail(refusal);
-  const { lastSyncedBatchId } = services.broker.status();
-  const isFromStart = asked.from === "start";
-  const first = isFromStart ? undefined : asked.from;
-  const from = firstBatch(request, first, lastSyncedBatchId + 1);
-  if (!from.ok) return from;
-  const isResumed = (request.headers.get("last-event-id") ?? "") !== "";
-  const begin = (found: KeyChangesFound): Outcome => {
-    const crowded = services.longPolls.streamRefusalOf(grant.scope);
-    if (crowded !== undefined) return fail(crowded);
-    const isGone = isMissing(found, from.value);
-    if (isGone && !isFromStart) return fail(removed(from.value, found.firstIndex));
-    if (request.method === "HEAD") return succeed(new Response(null, { headers: EVENT_HEADERS }));
-    // A client that watches from `start` gets all existing keys, unless it resumes at a position that the log still has.
-    const next = isFromStart && (isGone || !isResumed) ? undefined : from.value;
-    const stream = openStream(
-      services,
-      grant.scope,
-      new Watch(services, grant.scope, asked, next),
-      claimOf(call, { namespace: asked.namespace }),
+  const last = resumedAt(request, asked.lastEventId);
+  if (last !== undefined && !/^\d{1,15}$/.test(last.position))
+    return fail(
+      invalidParameter(last.name, last.text, "must be the id of an event, or a batch_id"),
     );
-    return succeed(streamedReply(stream, { headers: EVENT_HEADERS }));
-  };
-  // Check first whether the log still has the requested changes, because an error status cannot be sent after the stream
-  // has started.
-  const found = services.reading.run(() =>
-    services.broker.keyChanges.read(asked.namespace, from.value),
-  );
-  return found instanceof Promise ? found.then(begin) : begin(found);
+  const isFromStart = asked.from === "start";
+  const first = typeof asked.from === "number" ? Math.max(1, asked.from) : undefined;
+  const from = last ? Number(last.position) + 1 : (first ?? services.broker.appliedBatchId + 1);
+  const isElsewhere = (): boolean =>
+    from > services.broker.lastBatchId + 1 ||
+    (last?.tag !== undefined && last.tag !== tagOf(services.broker, subjectOf(asked.namespace)));
+  // This node may only lag.
+  const caughtUp =
+    isElsewhere() && (await services.broker.readBarrier(services.config.writeTimeoutMs));
+  if (caughtUp && !caughtUp.ok) return caughtUp;
+  // An error status cannot be sent after the stream has started, so ask first whether the log still has the changes.
+  const gone = isElsewhere()
+    ? otherOrigin(last?.text ?? `${from}`, "Watch with from=start, or list the keys again")
+    : await removalOf(services, asked.namespace, from);
+  const crowded = services.longPolls.streamRefusalOf(grant.scope);
+  if (crowded !== undefined) return fail(crowded);
+  if (gone !== undefined && !isFromStart) return fail(gone);
+  if (request.method === "HEAD") return succeed(new Response(null, { headers: EVENT_HEADERS }));
+  // A client that watches from `start` gets all existing keys, unless it resumes at a position that the log still has.
+  const next = isFromStart && (gone !== undefined || last === undefined) ? undefined : from;
+  const source = new Watch(services, grant.scope, asked, next);
+  const claim = claimOf(call, { namespace: asked.namespace });
+  const stream = openStream(services, grant.scope, source, claim);
+  return succeed(streamedReply(stream, { headers: EVENT_HEADERS }));
 }
 
-function firstBatch(
-  request: Request,
-  asked: number | undefined,
-  next: number,
-): Result<number, Refusal> {
-  const lastId = request.headers.get("last-event-id") ?? "";
-  if (lastId === "") return succeed(Math.max(1, asked ?? next));
-  if (/^\d{1,15}$/.test(lastId)) return succeed(Number(lastId) + 1);
-  return fail(invalidParameter("Last-Event-ID", lastId, "must be a batch_id"));
+/** The refusal if the log no longer has all changes of a namespace from a batch on. */
+async function removalOf(
+  services: HttpServices,
+  namespace: string,
+  from: number,
+): Promise<Refusal | undefined> {
+  const found = await services.reading.run(() => services.broker.keyChanges.read(namespace, from));
+  if (!isMissing(found, from)) return undefined;
+  return refuse(
+    "offset_out_of_range",
+    `Changes of batch ${from} are no longer in the log: the first is ${found.firstIndex}`,
+    { first_batch_id: found.firstIndex },
+  );
 }
 
 /** Whether the namespace may have changed in entries from `from` on that the log no longer has. */
 const isMissing = ({ firstIndex, nextIndex }: KeyChangesFound, from: number): boolean =>
   from < firstIndex && nextIndex === from;
-
-const removed = (from: number, firstIndex: number): Refusal =>
-  refuse(
-    "offset_out_of_range",
-    `Changes of batch ${from} are no longer in the log: the first is ${firstIndex}`,
-    { first_batch_id: firstIndex },
-  );
 
 const encoder = new TextEncoder();
 /** So many events take about a millisecond to format. */
@@ -111,6 +117,8 @@ class Watch implements StreamSource {
   #lastKey: Uint8Array | undefined;
   /** Set after a watch's initial listing of keys: the index of the last log entry that was applied while the listing ran. */
   #readyIndex: number | undefined;
+  /** Kept, because a stream may end while the node has no log. */
+  #origin = "";
 
   /** @param nextIndex The log index at which the watch starts; undefined: send all existing keys first. */
   constructor(
@@ -156,7 +164,13 @@ class Watch implements StreamSource {
   /** The event id that resumes the watch where it is now. There is none until the client has all existing keys and `ready`. */
   #position(): string | undefined {
     const isReady = this.#lastKey === undefined && this.#readyIndex === undefined;
-    return isReady ? `${this.#nextIndex - 1}` : undefined;
+    return isReady ? this.#idOf(this.#nextIndex - 1) : undefined;
+  }
+
+  #idOf(batch: number): string {
+    const { liveBroker } = this.#services;
+    if (liveBroker !== undefined) this.#origin ||= watchOriginOf(liveBroker, this.#asked.namespace);
+    return `${batch}${this.#origin}`;
   }
 
   cutOff(): void {
@@ -216,7 +230,9 @@ class Watch implements StreamSource {
     const batch = this.#nextIndex - 1;
     const putOf = (key: object): string =>
       `event: put\ndata: ${JSON.stringify({ ...key, batch_id: batch })}\n\n`;
-    return this.#services.reading.count(() => encoder.encode(keys.map(putOf).join("")));
+    // A client that has a copy of the keys must empty it, because a listing names no deleted key.
+    const reset = after.length === 0 ? signalText("reset") : "";
+    return this.#services.reading.count(() => encoder.encode(reset + keys.map(putOf).join("")));
   }
 
   /** The `ready` event, which follows the initial listing of keys and all changes that were made during the listing. */
@@ -225,7 +241,7 @@ class Watch implements StreamSource {
     if (index === undefined || this.#nextIndex <= index) return "";
     this.#readyIndex = undefined;
     const batch = this.#nextIndex - 1;
-    return `event: ready\nid: ${batch}\ndata: {"batch_id":${batch}}\n\n`;
+    return `event: ready\nid: ${this.#idOf(batch)}\ndata: {"batch_id":${batch}}\n\n`;
   }
 
   /** Formats key changes as server-sent events, followed by `ready` if it is due. */
@@ -240,7 +256,8 @@ class Watch implements StreamSource {
       const lines = shown.slice(from, from + STEP_EVENTS).map((change, i) => {
         // Only the last event of a log entry has an `id`: a client that is disconnected before that event gets all of the entry's changes again.
         const isLast = shown[from + i + 1]?.index !== change.index;
-        return eventOf(this.#services, change, hasIds && isLast, this.#asked.encoding);
+        const id = hasIds && isLast ? this.#idOf(change.index) : undefined;
+        return eventOf(this.#services, change, id, this.#asked.encoding);
       });
       const isEnd = from + STEP_EVENTS >= shown.length;
       return encoder.encode(lines.join("") + (isEnd ? this.#readyText() : ""));
@@ -267,7 +284,7 @@ class Watch implements StreamSource {
 function eventOf(
   services: HttpServices,
   change: KeyChange,
-  hasId: boolean,
+  id: string | undefined,
   encoding: KeyEncoding,
 ): string {
   const { kind, key, cas, value, index, deadlineMs } = change;
@@ -280,5 +297,5 @@ function eventOf(
     }),
     batch_id: index,
   };
-  return `event: ${kind}\n${hasId ? `id: ${index}\n` : ""}data: ${JSON.stringify(data)}\n\n`;
+  return `event: ${kind}\n${id === undefined ? "" : `id: ${id}\n`}data: ${JSON.stringify(data)}\n\n`;
 }

@@ -43,7 +43,7 @@ import { ackOf, timeoutOf } from "../waiters.ts";
 import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
 import { eraseRoute } from "./kv-erase.ts";
 import { namespacesRoute } from "./kv-namespaces.ts";
-import { watchKeys } from "./kv-watch.ts";
+import { watchKeys, watchOriginOf } from "./kv-watch.ts";
 
 const KEY_PATH = "/kv/:namespace/*";
 
@@ -116,7 +116,7 @@ const LIST: RouteDoc = {
   memory: "own",
   summary: "List or watch keys",
   description:
-    "Lists keys in byte order, in pages. With `key` it reads those keys at one moment. With `watch=1` it streams changes as Server-Sent Events instead: `id` is the `batch_id`, and a client that reconnects with `Last-Event-ID` misses no change.",
+    "Lists keys in byte order, in pages. With `key` it reads those keys at one moment. With `watch=1` it streams changes as Server-Sent Events instead: a client that reconnects with the last `id` as `Last-Event-ID` misses no change, or gets an error.",
   tag: "keys",
   access: "read",
   params: NamespacePath,
@@ -124,8 +124,9 @@ const LIST: RouteDoc = {
   headers: [
     {
       name: "Last-Event-ID",
-      description: "Only for a watch: the last received `batch_id`. The stream continues after it.",
-      schema: { type: "integer", minimum: 0 },
+      description:
+        "Only for a watch: the last received `id`, or a `batch_id`. The stream continues after it.",
+      schema: { type: "string" },
     },
   ],
   reply: ListKeysReply,
@@ -300,14 +301,20 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const { keys } = named.value;
   if (keys.length > 0 && (watch === true || prefix.length > 0 || (after ?? limit) !== undefined))
     return fail(invalidParameter("key", "set", "excludes watch, prefix, after and limit"));
-  if (watch === true) return watchKeys(services, call, { namespace, prefix, from, encoding });
+  const lastEventId = query.value.last_event_id;
+  if (watch === true)
+    return watchKeys(services, call, { namespace, prefix, from, encoding, lastEventId });
   const { scope } = call.grant;
   const page = async (): Promise<Outcome> => {
     // The key listing includes all changes up to this batch id (log index), and may include later changes.
     const batchId = services.broker.appliedBatchId;
+    const position = {
+      batch_id: batchId,
+      last_event_id: `${batchId}${watchOriginOf(services.broker, namespace)}`,
+    };
     const read = await pageOfKeys(services, namespace, query.value);
     return read.ok
-      ? largeJsonReply(services, scope, { ok: true, ...read.value, batch_id: batchId })
+      ? largeJsonReply(services, scope, { ok: true, ...read.value, ...position })
       : read;
   };
   return confirmed(services, query.value, () =>

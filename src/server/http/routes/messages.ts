@@ -26,6 +26,7 @@ import {
   partitionsOf,
   readGate,
 } from "../../serving/mod.ts";
+import { originOf, otherOrigin, tagOf } from "../event-ids.ts";
 import { guarded } from "../guarded.ts";
 import { type Candidate, decodePage, FramedParts } from "../query/decoded-page.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
@@ -202,9 +203,12 @@ function boundsOf(topic: PinnedTopic, older: Position, newer: Position) {
     cursorText({
       topicId: topic.id,
       offsets: Array.from({ length }, (_, at) => position.get(at) ?? 0),
-    });
+    }) + originOf(topic.broker, SUBJECT);
   return { older_cursor: textOf(older), newer_cursor: textOf(newer), ...counts };
 }
+
+/** What the origin of a cursor names besides the log. The cursor itself has the topic's id. */
+const SUBJECT = "messages";
 
 /** Where a page begins. A message at the requested time or offset belongs to the page in both directions. */
 async function startOf(
@@ -219,6 +223,8 @@ async function startOf(
         "must be the only one of cursor, time and offset",
       ),
     );
+  if (cursor?.tag !== undefined && cursor.tag !== tagOf(topic.broker, SUBJECT))
+    return fail(otherOrigin(cursorText(cursor), "Begin the list again"));
   if (cursor !== undefined && cursor.topicId !== topic.id)
     return fail(
       invalidParameter(

@@ -17,24 +17,33 @@ import {
   sinceOf,
 } from "../../serving/mod.ts";
 import { claimOf } from "../access.ts";
+import { type EventId, otherOrigin, resumedAt, tagOf } from "../event-ids.ts";
 import { guarded } from "../guarded.ts";
 import { formOf } from "../query/process-reply.ts";
-import { EVENT_HEADERS, retryLater } from "../reply/event-stream.ts";
+import { EVENT_HEADERS, endedReply, retryLater } from "../reply/event-stream.ts";
 import { openStream } from "../reply/live-stream.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
 import type { TailForm } from "../reply/tail-chunk.ts";
-import { type TailRequest, TailSource, type TailStart } from "../reply/tail-stream.ts";
+import {
+  FROM_FIRST,
+  subjectOf,
+  type TailRequest,
+  TailSource,
+  type TailStart,
+  TOPIC_DELETED,
+} from "../reply/tail-stream.ts";
 import type { Call, HeaderDoc, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { offsetsIn } from "../schemas/parameters.ts";
 import { PartitionPath, TailQuery, TailTopicQuery, TopicPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
 
-const lastEventId = (description: string, schema: HeaderDoc["schema"]): HeaderDoc => ({
+const LAST_EVENT_ID: HeaderDoc = {
   name: "Last-Event-ID",
-  description,
-  schema,
-});
+  description:
+    "The last received `id`, or its offsets alone. The stream continues after it. The id of another log gets 410.",
+  schema: { type: "string" },
+};
 
 const PARTITION: RouteDoc = {
   method: "GET",
@@ -43,17 +52,12 @@ const PARTITION: RouteDoc = {
   memory: "own",
   summary: "Stream new records of a partition",
   description:
-    "Streams records as Server-Sent Events. `id` is the offset, and a client that reconnects with `Last-Event-ID` continues after it. If the topic does not exist yet, the stream waits for it and starts at its first record. With `Accept: application/x-ndjson` the stream has one JSON record per line, or with `encoding=raw` only the values, as `application/octet-stream`.",
+    "Streams records as Server-Sent Events. A client that reconnects with the last `id` as `Last-Event-ID` continues after that record. If the topic does not exist yet, the stream waits for it and starts at its first record. With `Accept: application/x-ndjson` the stream has one JSON record per line, or with `encoding=raw` only the values, as `application/octet-stream`.",
   tag: "records",
   access: "read",
   params: PartitionPath,
   query: TailQuery,
-  headers: [
-    lastEventId("The last received offset. The stream continues after it.", {
-      type: "integer",
-      minimum: -1,
-    }),
-  ],
+  headers: [LAST_EVENT_ID],
   reply: "text/event-stream",
   otherForms: ["application/x-ndjson", "application/octet-stream"],
   isStream: true,
@@ -66,10 +70,9 @@ const TOPIC: RouteDoc = {
   id: "tailTopic",
   summary: "Stream new records of all partitions",
   description:
-    "Streams the records of all partitions, like the tail of one partition. Records of one partition come in order. `id` has the next offset of every partition.",
+    "Streams the records of all partitions, like the tail of one partition. Records of one partition come in order.",
   params: TopicPath,
   query: TailTopicQuery,
-  headers: [lastEventId("The last received id. The stream continues there.", { type: "string" })],
 };
 
 /** Creates the HTTP routes for tails, which stream the records of a topic as they arrive. */
@@ -110,9 +113,12 @@ interface Wanted {
   readonly path: Path;
   /** The offset at which a client wants to start in a partition; negative: the first readable record; undefined: only future records. */
   readonly offsetOf: (partition: number) => number | undefined;
-  /** Whether the start offsets come from a reconnect, and so follow the last record that the client has received. */
-  readonly isResumed: boolean;
+  /** Set if the start offsets come from a reconnect, and so follow the last record that the client has received. */
+  readonly last?: EventId;
 }
+
+/** Where a tail starts. `isReplaced`: the client has come back to a topic that was deleted. */
+type Start = TailStart & { readonly isReplaced?: boolean };
 
 async function tail(
   services: HttpServices,
@@ -136,6 +142,10 @@ async function open(
   if (encoding === "raw" && !wantsLines)
     return fail(invalidParameter("encoding", "raw", "needs Accept: application/x-ndjson"));
   const form: TailForm = !wantsLines ? "events" : encoding === "raw" ? "raw" : "lines";
+  const last = resumedAt(call.request, query.last_event_id);
+  // Only this status keeps `EventSource` from coming back (HTML Standard, 9.2.3).
+  if (hasEnd && form === "events" && last?.isEnd)
+    return succeed(new Response(null, { status: 204 }));
   // A follower may lack the last records, or the whole topic.
   const caughtUp = hasEnd
     ? await services.broker.readBarrier(services.config.writeTimeoutMs)
@@ -149,6 +159,9 @@ async function open(
   const start = await startOf(services, call, path, from);
   if (!start.ok) return start;
   if (hasEnd && start.value.topic === undefined) return fail(noTopic(path.topic));
+  // It is told like a client that was connected at the deletion, and then comes back for the first record.
+  if (start.value.isReplaced && form === "events")
+    return succeed(endedReply(TOPIC_DELETED, FROM_FIRST));
   const crowded = services.longPolls.streamRefusalOf(call.grant.scope);
   if (crowded !== undefined) return fail(crowded);
   const headers = {
@@ -165,7 +178,7 @@ async function open(
     hasEnd,
     encoding: encoding === "b64" ? "b64" : "text",
     isStrict: query.strict,
-    isRelative: !hasEnd && query.offset === undefined && !call.request.headers.get("last-event-id"),
+    isRelative: !hasEnd && query.offset === undefined && last === undefined,
   };
   const source = new TailSource(services, request, start.value);
   const claim = claimOf(call, { topic: path.topic });
@@ -173,23 +186,22 @@ async function open(
 }
 
 /**
- * Finds the offsets at which a tail (streaming read) starts. If a client resumes past the end, the topic may have been
- * deleted and created again: then the client gets the new topic from its start. But this node may also lag, so it first
- * confirms that it is up to date.
+ * Finds the offsets at which a tail (streaming read) starts. If a client's id does not fit the topic, that may have been deleted
+ * and created again, or the log restored. But this node may also lag, so it first confirms that it is up to date.
  */
 async function startOf(
   services: HttpServices,
   call: Call,
   path: Path,
   query: Query,
-): Promise<Result<TailStart, Refusal>> {
+): Promise<Result<Start, Refusal>> {
   const wanted = await wantedOf(services, call, path, query);
   if (!wanted.ok) return wanted;
   const start = findStart(services, call, wanted.value, query.strict, false);
-  if (!start.ok || start.value !== "unsure") return start as Result<TailStart, Refusal>;
+  if (!start.ok || start.value !== "unsure") return start as Result<Start, Refusal>;
   const confirmed = await services.broker.readBarrier(services.config.writeTimeoutMs);
   if (!confirmed.ok) return confirmed;
-  return findStart(services, call, wanted.value, query.strict, true) as Result<TailStart, Refusal>;
+  return findStart(services, call, wanted.value, query.strict, true) as Result<Start, Refusal>;
 }
 
 async function wantedOf(
@@ -198,9 +210,13 @@ async function wantedOf(
   path: Path,
   query: Query,
 ): Promise<Result<Wanted, Refusal>> {
-  const last = lastOffsets(call.request, path);
-  if (!last.ok) return last;
-  if (last.value !== undefined) return succeed({ path, offsetOf: last.value, isResumed: true });
+  const last = resumedAt(call.request, query.last_event_id);
+  if (last !== undefined) {
+    const offsetOf = offsetsAfter(last.position, path);
+    return offsetOf === undefined
+      ? fail(invalidParameter(last.name, last.text, "must be the id of an event of this stream"))
+      : succeed({ path, offsetOf, last });
+  }
   const since = sinceOf(services, query);
   if (!since.ok) return since;
   const { offset, offsets } = query;
@@ -209,7 +225,6 @@ async function wantedOf(
     // In a tail (streaming read) of a whole topic, offset 0 means the first readable record of each partition.
     offsetOf: (at) =>
       offsets?.get(at) ?? (path.partition === undefined && offset === 0 ? -1 : offset),
-    isResumed: false,
   };
   const found =
     since.value === undefined || readGate(services) !== undefined
@@ -224,43 +239,41 @@ async function wantedOf(
   return first.error.code === "topic_not_found" ? succeed({ ...asked, offsetOf: () => -1 }) : first;
 }
 
-/**
- * The offsets at which a stream resumes after the event in `Last-Event-ID`. The id -1 means that the topic was deleted:
- * the client reads the recreated topic from its start. An empty header counts as missing.
- */
-function lastOffsets(
-  { headers }: Request,
-  { partition }: Path,
-): Result<Wanted["offsetOf"] | undefined, Refusal> {
-  const lastId = headers.get("last-event-id") ?? "";
-  if (lastId === "") return succeed(undefined);
-  if (lastId === "-1") return succeed(() => 0);
+/** The offsets at which a stream resumes after the position of an id; undefined if that is none of such a stream. */
+function offsetsAfter(position: string, { partition }: Path): Wanted["offsetOf"] | undefined {
+  if (position === FROM_FIRST) return () => 0;
   if (partition !== undefined)
-    return /^\d{1,15}$/.test(lastId)
-      ? succeed(() => Number(lastId) + 1)
-      : fail(invalidParameter("Last-Event-ID", lastId, "must be an offset"));
-  const offsets = offsetsIn(lastId);
+    return /^\d{1,15}$/.test(position) ? () => Number(position) + 1 : undefined;
+  const offsets = offsetsIn(position);
   // Partitions that were added after the client's last event are read from their first record on.
-  return offsets === undefined
-    ? fail(invalidParameter("Last-Event-ID", lastId, "must be the id of an event of this stream"))
-    : succeed((at) => offsets.get(at) ?? 0);
+  return offsets && ((at) => offsets.get(at) ?? 0);
 }
 
 /** Checks the requested start offsets of a tail (streaming read) against the offset range of each partition. */
 function findStart(
   services: HttpServices,
   call: Call,
-  { path, offsetOf, isResumed }: Wanted,
+  { path, offsetOf, last }: Wanted,
   isStrict: boolean | undefined,
   isSure: boolean,
-): Result<TailStart | "unsure", Refusal> {
+): Result<Start | "unsure", Refusal> {
   const gate = readGate(services) ?? services.broker.staleGate();
   if (gate !== undefined) return fail(gate);
   const found = findReadable(services, call.grant, path.topic, path.partition ?? 0);
   if (!found.ok) return found;
   const topic = found.value;
-  if (topic === undefined)
-    return succeed(isResumed && !isSure ? "unsure" : { topic: undefined, offsets: [] });
+  const isNamed = last?.tag !== undefined;
+  const isOtherLog =
+    isNamed && last.tag !== tagOf(services.broker, subjectOf(path.topic, path.partition));
+  if (isOtherLog || (isNamed && last.topicId !== topic?.id)) {
+    if (!isSure) return succeed("unsure");
+    if (isOtherLog && isStrict !== false)
+      return fail(
+        otherOrigin(last.position, "Name an offset or a time, or read all again with strict=0"),
+      );
+    return succeed({ ...fromFirst(topic, path), isReplaced: !isOtherLog });
+  }
+  if (topic === undefined) return succeed(last && !isSure ? "unsure" : fromFirst(topic, path));
   const ranges = partitionsOf(topic, path.partition).map((partition) => {
     const { startOffset, nextOffset } = topic.partition(partition);
     return {
@@ -270,19 +283,20 @@ function findStart(
       wanted: offsetOf(partition) ?? nextOffset,
     };
   });
-  if (isResumed && ranges.some(({ wanted, end }) => wanted > end))
-    return succeed(isSure ? fromStart(topic, ranges) : "unsure");
+  if (last && ranges.some(({ wanted, end }) => wanted > end))
+    return succeed(isSure ? fromFirst(topic, path) : "unsure");
   for (const { partition, wanted: offset, startOffset } of ranges) {
-    if (offset < 0 || offset >= startOffset || (isResumed && offset === 0)) continue;
+    // In a bare id, 0 stands for the first record that is left.
+    if (offset < 0 || offset >= startOffset || (last && !isNamed && offset === 0)) continue;
     const start = { topicId: topic.id, partition, offset };
-    if (isStrict ?? (offset === 0 || mayHaveLost(services.broker, start)))
+    if (isStrict ?? ((offset === 0 && !isNamed) || mayHaveLost(services.broker, start)))
       return fail(services.lostReaders.refuse(start, startOffset));
   }
   const offsets = ranges.map(({ wanted, startOffset }) => Math.max(wanted, startOffset));
   return succeed({ topic, offsets });
 }
 
-const fromStart = (
-  topic: PinnedTopic,
-  ranges: readonly { readonly startOffset: number }[],
-): TailStart => ({ topic, offsets: ranges.map(({ startOffset }) => startOffset) });
+const fromFirst = (topic: PinnedTopic | undefined, { partition }: Path): TailStart => ({
+  topic,
+  offsets: topic ? partitionsOf(topic, partition).map((at) => topic.partition(at).startOffset) : [],
+});

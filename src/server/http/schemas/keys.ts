@@ -20,6 +20,7 @@ import {
   labelInBody,
   labelInPath,
   labelInQuery,
+  lastEventId,
   nameInBody,
   parsed,
   partitionInBody,
@@ -145,6 +146,7 @@ export const ListKeysQuery = v.object({
   encoding,
   watch: flag("`1` streams changes as Server-Sent Events instead."),
   access_token: tokenInUrl(),
+  last_event_id: lastEventId(),
   from: batchOrStart(
     "Only for a watch: the first `batch_id`; `start`: first all keys, then `event: ready`, then changes. Default: only future changes. `Last-Event-ID` overrides it.",
   ),

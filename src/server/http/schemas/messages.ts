@@ -2,6 +2,7 @@
 
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
+import { eventIdIn } from "../event-ids.ts";
 import { CONTEXT_MEANING, DecodedRecord } from "./decode.ts";
 import {
   atMost,
@@ -21,16 +22,19 @@ import { pastTimeInQuery } from "./times.ts";
 interface MessageCursor {
   readonly topicId: number;
   readonly offsets: readonly number[];
+  /** Stands for the log, as in the id of an event. */
+  readonly tag?: string | undefined;
 }
 
-/** The text of a cursor. */
+/** The text of a cursor, without its origin. */
 export const cursorText = ({ topicId, offsets }: MessageCursor): string =>
   [topicId, ...offsets].join(".");
 
 function cursorIn(text: string): MessageCursor | undefined {
-  if (!/^\d{1,10}(?:\.\d{1,15}){1,256}$/.test(text)) return undefined;
-  const [topicId = 0, ...offsets] = text.split(".").map(Number);
-  return { topicId, offsets };
+  const { position, tag } = eventIdIn(text);
+  if (!/^\d{1,10}(?:\.\d{1,15}){1,256}$/.test(position)) return undefined;
+  const [topicId = 0, ...offsets] = position.split(".").map(Number);
+  return { topicId, offsets, tag };
 }
 
 const encoding = word(["b64"], "`b64`: values and keys as base64. Default: as text.");

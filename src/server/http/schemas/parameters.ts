@@ -234,6 +234,14 @@ export const tokenInUrl = (): Parameter<string | undefined> =>
     { schema: { type: "string" } },
   );
 
+/** The URL parameter with the id at which a stream resumes. */
+export const lastEventId = (): Parameter<string | undefined> =>
+  optional(
+    decoded("must be the id of an event"),
+    "Only for streams: continue after the event with this id, as with the header `Last-Event-ID`, which overrides it.",
+    { schema: { type: "string" } },
+  );
+
 /** A URL parameter with search terms. */
 export const searchWords = (description: string): Parameter<string | undefined> => {
   const message = `must have at most ${SEARCH_CHARS_MAX} characters, percent-encoded`;

@@ -206,6 +206,12 @@ export const ListKeysReply = v.strictObject({
       "The last batch in this listing. A watch with this number as `from` continues it without a gap.",
     ),
   ),
+  last_event_id: v.pipe(
+    v.optional(v.string()),
+    v.description(
+      "Not with `key`. The same position with its log, for the `last_event_id` of a watch. After a restore, the watch refuses it.",
+    ),
+  ),
   next_after: v.pipe(
     v.nullable(v.string()),
     v.description("The `after` of the next page; `null`: this is the last page."),

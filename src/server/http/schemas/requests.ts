@@ -17,6 +17,7 @@ import {
   integerInBody,
   labelInBody,
   labelInPath,
+  lastEventId,
   localByDefault,
   nameInBody,
   nameInPath,
@@ -228,6 +229,7 @@ const tailed = {
   strict: strictRead,
   ...since,
   access_token: tokenInUrl(),
+  last_event_id: lastEventId(),
   encoding: word(
     ["b64", "raw"],
     "`b64`: values and keys as base64. `raw`: only the values, one per line, with `Accept: application/x-ndjson` or `until` only.",

@@ -11,6 +11,8 @@ import { reuseMemory } from "../../../../src/server/http/reply/reply-buffers.ts"
 import { TailChunk } from "../../../../src/server/http/reply/tail-chunk.ts";
 import { runs } from "../../../support/seeded.ts";
 
+const ORIGIN = ":kqzvma.5";
+
 const utf8 = (text) => Buffer.from(text);
 const short = fc.oneof(
   fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes)),
@@ -215,7 +217,7 @@ test("each chunk of a tail has the bytes of a plain encoder, and together they h
             .join();
         const isLong = offsets.length > limits.TAIL_ID_PARTITIONS_MAX;
         const idLine = ({ offset }) =>
-          isLong ? "" : `id: ${isWhole ? idAt(offset + 1) : offset}\n`;
+          isLong ? "" : `id: ${isWhole ? idAt(offset + 1) : offset}${ORIGIN}\n`;
         const plain = {
           raw: (one) => Buffer.concat([one.value ?? utf8(""), utf8("\n")]),
           lines: (one) => utf8(`${jsonOf(one, shape.encoding)}\n`),
@@ -224,7 +226,7 @@ test("each chunk of a tail has the bytes of a plain encoder, and together they h
         const left = all.filter(({ offset }) => offset >= from && offset < to);
 
         do {
-          const chunk = new TailChunk(shape, offsets, bytesMax);
+          const chunk = new TailChunk(shape, offsets, bytesMax, ORIGIN);
           chunk.append(part, slices, to);
           const bytes = chunk.finish() ?? utf8("");
 
@@ -233,7 +235,7 @@ test("each chunk of a tail has the bytes of a plain encoder, and together they h
             wanted.push(plain(left.shift()));
           expect(chunk.records).toBe(wanted.length);
           if (isLong && shape.form === "events" && wanted.length > 0)
-            wanted.push(utf8(`id: ${idAt(offsets[part])}\n\n`));
+            wanted.push(utf8(`event: position\nid: ${idAt(offsets[part])}${ORIGIN}\ndata:\n\n`));
           expectBytes(bytes, Buffer.concat(wanted));
           reuseMemory(bytes);
         } while (left.length > 0);

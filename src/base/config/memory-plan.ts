@@ -33,7 +33,7 @@ const PRODUCER_BYTES = 32 * MIB;
 const TRANSACTION_BYTES = 320 * MIB;
 /** The table of compaction by key, with its header. */
 const KEY_MAP_BYTES = 16 * MIB;
-const GROUP_BYTES = 200;
+const GROUP_BYTES = 300;
 /** The subscriptions and assignments of Kafka's members (64 MiB), at the leader and in the state, with their rows. */
 const MEMBER_BYTES = 144 * MIB;
 /** An idempotency key as long as a UUID, with its outcome and its part of the hash table. */

@@ -16,6 +16,8 @@ export const FEATURE = {
   lossyQueues: 9,
   /** The ids of events and the cursors of lists name their log and their topic (`event-ids.ts`). Older nodes would refuse them. */
   positionOrigins: 10,
+  /** A group has a position in the partitions where it has no commit (`group-starts.ts`). */
+  groupStarts: 10,
 } as const;
 
 /** The highest feature level that this program supports. */

@@ -51,6 +51,8 @@ export const KEYED_TABLE = {
   cancelMark: 22,
   /** What the deletions in a partition mean for its readers (`deletion-marks.ts`). */
   deletionMarks: 23,
+  /** The positions of a group in the partitions where it has no commit (`group-starts.ts`). */
+  groupStarts: 24,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

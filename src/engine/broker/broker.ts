@@ -19,6 +19,7 @@ import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { type Result, succeed } from "../../base/lib/result.ts";
 import { atOnce } from "../../base/lib/runtime/later.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { groupStartIn } from "../../base/model/group-starts.ts";
 import type { KvWrite } from "../../base/model/kv.ts";
 import type { ProduceRequest } from "../../base/model/produce.ts";
 import { logIdOf } from "../../base/model/repair-commands.ts";
@@ -318,6 +319,18 @@ export class Broker {
     if (found < 0) return undefined;
     this.groupRounds.used(topicId, partition, name);
     return found;
+  }
+
+  /** The position of a group in a partition where it has no commit. Undefined: it begins at the oldest record, as a new group does. */
+  groupStart(topicId: number, partition: number, group: string): number | undefined {
+    const starts = this.replica.state.groupStarts.get(topicId, encodeText(group));
+    return starts && groupStartIn(starts, partition);
+  }
+
+  /** The next offset of a group that is about to read the partition; undefined if it begins at the oldest record. */
+  groupPosition(topicId: number, partition: number, group: string): number | undefined {
+    const committed = this.committedOffset(topicId, partition, group);
+    return committed === undefined ? this.groupStart(topicId, partition, group) : committed + 1;
   }
 
   /** The retention limits (age and bytes) that are set for a topic, or with `RETENTION_ALL_TOPICS` for all; 0 means not set. */

@@ -30,6 +30,7 @@ function ownersOf(broker: Owners): Readonly<Record<string, () => number>> {
     groups: () =>
       state.groups.memoryBytes +
       state.groupRows.memoryBytes +
+      state.groupStarts.memoryBytes +
       broker.kafkaGroups.counts().bytes +
       broker.newReaders.memoryBytes,
     queues: () => broker.queues.memoryBytes + state.queues.size * STATE.queues,

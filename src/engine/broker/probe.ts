@@ -116,12 +116,13 @@ export class NodeProbe {
 
   /** Statistics of consumer groups. A group counts once for each partition that it reads. */
   groupCounts() {
-    const { groups, groupRows } = this.#broker.replica.state;
+    const { groups, groupRows, groupStarts } = this.#broker.replica.state;
     const kafka = this.#broker.kafkaGroups.counts();
     return {
       groups: groups.size,
       members: this.#broker.groupMembers.size,
-      memoryBytes: groups.memoryBytes + groupRows.memoryBytes + kafka.bytes,
+      memoryBytes:
+        groups.memoryBytes + groupRows.memoryBytes + groupStarts.memoryBytes + kafka.bytes,
       kafka,
       /** Number of consumer groups that this node has deleted because they were idle. */
       expired: this.#broker.groupRounds.expired,

@@ -213,7 +213,9 @@ export class Transactions {
       for (const request of requests) rules.append(topic, partition, request);
     for (const { topic, group, partition, offset } of transaction.commit) {
       const { id } = replica.state.byName(topic) ?? { id: 0 };
-      groupCommits.add(id, partition, encodeText(group), offset);
+      const name = encodeText(group);
+      groupCommits.addStarts(id, name);
+      groupCommits.add(id, partition, name, offset);
     }
     for (const message of acked) queues.acknowledge(message);
     for (const { write } of scheduled) if (write !== undefined) schedules.add(write);
@@ -353,14 +355,19 @@ export class Transactions {
   }
 
   #bytesOf(transaction: Transaction, placed: readonly Placed[]): number {
-    const { keyValues } = this.#deps;
+    const { keyValues, groupCommits, replica } = this.#deps;
     let records = placed.length * CHUNK_COMMAND_BYTES;
     for (const { requests } of placed)
       for (const request of requests) records += Batcher.dataBytes(request);
-    const commits = transaction.commit.reduce(
-      (sum, { group }) => sum + GroupCommits.bytesOf(encodeText(group)),
-      0,
-    );
+    let commits = 0;
+    const groups = new Set<string>();
+    for (const { topic, group } of transaction.commit) {
+      const name = encodeText(group);
+      commits += GroupCommits.bytesOf(name);
+      if (groups.has(`${topic} ${group}`)) continue;
+      groups.add(`${topic} ${group}`);
+      commits += groupCommits.startsBytesOf(replica.state.byName(topic)?.id ?? 0, name);
+    }
     const keys = transaction.kv.reduce((sum, step) => sum + keyValues.bytesOf(step), 0);
     const outcome = (placed.length + transaction.kv.length + 2) * 2 * OUTCOME_BYTES;
     const acks = transaction.settle.length * MESSAGE_SETTLED_BYTES;

@@ -53,6 +53,7 @@ export class TopicsHash {
     state.queues.addTo(sum);
     state.keyed.addTo(sum);
     state.groupRows.addTo(sum);
+    state.groupStarts.addTo(sum);
     state.schedules.addTo(sum);
     for (const events of state.hookEvents.values()) events.addTo(sum);
     state.ids.addTo(sum);

@@ -53,6 +53,7 @@ import {
   packedEndAddress,
 } from "../../base/model/pack-commands.ts";
 import { lostBytesIn } from "../../base/model/repair-commands.ts";
+import { GroupStartsTable } from "./group-starts.ts";
 import { GroupTable } from "./groups.ts";
 import { HookEvents } from "./hook-events.ts";
 import { IdTable } from "./id-table.ts";
@@ -71,6 +72,7 @@ import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 /** The state of all topics, groups and idempotency keys, as the log defines it. */
 export class TopicsState {
   readonly groups: GroupTable;
+  readonly groupStarts = new GroupStartsTable();
   readonly queues: QueueTable;
   readonly keys: KeyWindow;
   readonly keyed = new KeyedValues();
@@ -451,6 +453,7 @@ export class TopicsState {
     if (table === KEYED_TABLE.hookEvent) return void this.#setHookEvent(command);
     if (isJobTable(table)) return void this.queues.applyKeyed(command);
     if (table === KEYED_TABLE.groupRow) return void this.groupRows.apply(command);
+    if (table === KEYED_TABLE.groupStarts) return void this.groupStarts.apply(command);
     if (table === KEYED_TABLE.schedule) return void this.schedules.apply(command);
     if (table === KEYED_TABLE.transactionRange)
       return void (topic && this.transactions.applyRange(command, topic));
@@ -534,6 +537,7 @@ export class TopicsState {
     this.queues.forgetTopic(topicId);
     this.keyed.forgetTopic(topicId);
     this.groupRows.forgetTopic(topicId);
+    this.groupStarts.forgetTopic(topicId);
     this.schedules.forgetTopic(topicId);
     this.hookEvents.delete(topicId);
     this.packs.changed(topicId);

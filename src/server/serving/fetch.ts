@@ -187,7 +187,9 @@ function pollAsMember<T>(
   const partitions = share.partitions.filter((partition) => !paused.has(partition));
   const offsets = share.committed
     .filter((_, i) => !paused.has(share.partitions[i] ?? -1))
-    .map((offset) => (offset < 0 ? -1 : offset + 1));
+    .map((offset, i) =>
+      offset < 0 ? (broker.groupMembers.start(joining, partitions[i] ?? 0) ?? -1) : offset + 1,
+    );
   return pollPartitions(services, poll, topic, partitions, offsets, share);
 }
 
@@ -291,8 +293,7 @@ function offsetsOf<T>(
     const asked = request.offsets?.get(partition) ?? request.offset;
     // A requested offset of 0 means the first readable offset, unless the `strict` parameter asks for exactly offset 0.
     if (asked !== undefined) return asked === 0 && !request.isStrict ? -1 : asked;
-    const committed = broker.committedOffset(topic.id, partition, request.group);
-    return committed === undefined ? -1 : committed + 1;
+    return broker.groupPosition(topic.id, partition, request.group) ?? -1;
   });
 }
 

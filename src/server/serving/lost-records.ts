@@ -8,14 +8,14 @@ import type { Broker } from "../../engine/broker/mod.ts";
 const REMEMBERED_MS = 3_600_000;
 const READERS_MAX = 1000;
 
-type Partitions = Pick<Broker, "topicById" | "records" | "groupOffsets">;
+type Partitions = Pick<Broker, "topicById" | "records" | "groupOffsets" | "groupStart">;
 
 /** Where a reader wants to go on. */
 export interface ReadStart {
   readonly topicId: number;
   readonly partition: number;
   readonly offset: number;
-  /** Set if the offset follows the commit of this group. */
+  /** Set if the offset is the position of this group. */
   readonly group?: string | undefined;
 }
 
@@ -51,7 +51,8 @@ export class LostReaders {
     const { topicId, partition, offset, group } = start;
     const isLost = broker !== undefined && hasLost(broker, start);
     const key = JSON.stringify([topicId, group]);
-    if (isLost && offset > 0 && (this.#readers.size < READERS_MAX || this.#readers.has(key)))
+    const isPosition = offset > 0 || group !== undefined;
+    if (isLost && isPosition && (this.#readers.size < READERS_MAX || this.#readers.has(key)))
       this.#readers.set(key, { ...start, atMs: this.#now() });
     const end = isLost ? broker.records.deletionMarks(topicId, partition)?.expiredTo : undefined;
     const lastOffset = (end ?? startOffset) - 1;
@@ -78,7 +79,7 @@ export class LostReaders {
       const [start] =
         group === undefined
           ? [reader].filter(() => this.#now() - atMs < REMEMBERED_MS)
-          : passedCommitsOf(broker, topicId, group);
+          : passedPositionsOf(broker, topicId, group);
       if (topic === undefined || start === undefined) this.#readers.delete(key);
       else readers.push({ ...start, topic });
     }
@@ -86,9 +87,12 @@ export class LostReaders {
   }
 }
 
-/** The partitions in which retention has passed the commit of a group. */
-const passedCommitsOf = (broker: Partitions, topicId: number, group: string): ReadStart[] =>
+/** The partitions in which retention has passed the position of a group. */
+const passedPositionsOf = (broker: Partitions, topicId: number, group: string): ReadStart[] =>
   broker
     .groupOffsets(topicId, group)
-    .map((committed = -1, partition) => ({ topicId, partition, offset: committed + 1, group }))
-    .filter((start) => start.offset > 0 && hasLost(broker, start));
+    .flatMap((committed = -1, partition) => {
+      const offset = committed < 0 ? broker.groupStart(topicId, partition, group) : committed + 1;
+      return offset === undefined ? [] : [{ topicId, partition, offset, group }];
+    })
+    .filter((start) => hasLost(broker, start));

@@ -121,3 +121,80 @@ test("SQL is refused from offsets before the loss, and goes on with strict=0", a
   for (const { json } of [await sql(2, "?strict=0"), await sql(0), await sql(5)])
     expect(json.rows).toEqual([[5]]);
 });
+
+/** Lets retention delete all records of a topic. */
+async function empty(topic) {
+  await client.post("/broker/retention", { topic, ttl_ms: 1 });
+  await waitUntil(
+    "retention has emptied the topic",
+    async () => (await offsetsOf(`/broker/consume/${topic}/look?offset=0`)).length === 0,
+  );
+  await client.post("/broker/retention", { topic, ttl_ms: 0 });
+}
+
+const write = (topic, partition, count) =>
+  client.post("/broker/txn", {
+    produce: Array.from({ length: count }, () => ({ topic, partition, value: { n: 1 } })),
+  });
+
+const FIRST_MOVES = {
+  commit: (place) => client.post("/broker/commit", place),
+  transaction: (place) => client.post("/broker/txn", { commit: [place] }),
+  reset: ({ topic, group, partition }) =>
+    client.post(`/broker/groups/${topic}/${group}/reset`, { to: "latest", partition }),
+};
+
+test.each(Object.keys(FIRST_MOVES))(
+  "after its first %s, a group is told of a loss in a partition without a commit",
+  async (move) => {
+    const topic = await client.topic();
+    await write(topic, 1, 2);
+    await empty(topic);
+    await write(topic, 0, 2);
+    await FIRST_MOVES[move]({ topic, group: "g", partition: 0, offset: 0 });
+    const path = `/broker/consume/${topic}/g`;
+    expect((await client.get(path)).status).toBe(200);
+
+    await write(topic, 1, 3);
+    await empty(topic);
+    // A later commit must not hide the loss.
+    await client.post("/broker/commit", { topic, group: "g", partition: 0, offset: 1 });
+
+    for (const reply of [
+      () => client.get(path),
+      () => client.get(`${path}/1`),
+      () => client.post("/broker/query", { source: { topic, group: "g" } }),
+      () => client.get(`${path}?member=m`),
+    ])
+      expect(await reply()).toMatchObject({
+        status: 410,
+        json: { partition: 1, lost_from: 2, lost_to: 4, first_offset: 5 },
+      });
+    expect((await client.get(`/broker/consume/${topic}/new`)).status).toBe(200);
+  },
+);
+
+test.each([
+  ["a commit", (topic, offsets) => client.post("/broker/commit", { topic, group: "g", offsets })],
+  ["a reset", (topic) => client.post(`/broker/groups/${topic}/g/reset`, { to: "earliest" })],
+  ["a deletion", (topic) => call(node.url, `/broker/groups/${topic}/g`, { method: "DELETE" })],
+])("a loss in an added partition is a problem until %s", async (_, goOn) => {
+  const topic = await client.topic();
+  await write(topic, 0, 1);
+  await client.post("/broker/commit", { topic, group: "g", partition: 0, offset: 0 });
+  await client.post("/broker/topics", { name: topic, partitions: 5 });
+  await write(topic, 4, 3);
+  await empty(topic);
+  const path = `/broker/consume/${topic}/g`;
+
+  const refusal = await client.refused(client.get(path), "offset_out_of_range");
+  expect(refusal).toMatchObject({ partition: 4, lost_from: 0, lost_to: 2 });
+  const problem = await waitUntil("the problem shows", async () => (await problemsOf(topic))[0]);
+  expect(problem).toMatchObject({ code: "reader_lost_records", group: "g" });
+
+  const { commit } = (await client.get(`${path}?strict=0`)).json;
+  expect(commit).toEqual({ 4: 2 });
+  await goOn(topic, commit);
+  expect(await offsetsOf(path)).toEqual([]);
+  await waitUntil("the problem is gone", async () => (await problemsOf(topic)).length === 0);
+});

@@ -64,6 +64,7 @@ const DRAWS: Record<string, number> = {
   sortedArchives: cluster.sorting,
   timeArchives: cluster.sorting,
   deletionMarks: cluster.retention,
+  groupStarts: cluster.groups,
   lossyQueues: cluster.queues,
   packedRecordsBound: cluster.bucket,
   // Only `ayder repair` writes it, for a stopped node. Every seed of its property test repairs.

@@ -176,7 +176,8 @@ export class GroupChanges {
     const higher = places.filter(
       ({ partition, offset }) => offset > this.#groupCommits.floor(topic.id, partition, group),
     );
-    if (higher.length === 0) {
+    const lacksStarts = places.length > 0 && this.#groupCommits.startsBytesOf(topic.id, group) > 0;
+    if (higher.length === 0 && !lacksStarts) {
       for (const { partition } of places) this.#groupRounds.used(topic.id, partition, group);
       const isApplied = places.every(
         ({ partition, offset }) => replica.state.groups.get(topic.id, partition, group) === offset,
@@ -200,7 +201,9 @@ export class GroupChanges {
     const tooMany = this.#groupCommits.refusal(topic.id, group, partitions);
     if (tooMany !== undefined) return settled(replica, () => refused(tooMany));
     if (replica.callbacks.size >= this.#waitingMax) return refused(TOO_MANY);
-    replica.writes.together(places.length * GroupCommits.bytesOf(group), () => {
+    const startsBytes = this.#groupCommits.startsBytesOf(topic.id, group);
+    replica.writes.together(places.length * GroupCommits.bytesOf(group) + startsBytes, () => {
+      this.#groupCommits.addStarts(topic.id, group);
       for (const { partition, offset } of places)
         this.#groupCommits[how](topic.id, partition, group, offset);
     });

@@ -1,8 +1,13 @@
 // Tracks the committed offsets of consumer groups, including the leader's unapplied log entries, and logs changes to them.
 
 import { decodeLatin1, decodeText } from "../../../base/lib/codecs/bytes.ts";
-import { COMMAND_HEADER_BYTES, POSITIONED_FIXED_BYTES } from "../../../base/model/command-codec.ts";
+import {
+  COMMAND_HEADER_BYTES,
+  POSITIONED_FIXED_BYTES,
+  putCommand,
+} from "../../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { FEATURE } from "../../../base/model/features.ts";
 import {
   type GroupNote,
   hourOf,
@@ -12,6 +17,8 @@ import {
   putGroupPositioned,
   putGroupReset,
 } from "../../../base/model/group-commands.ts";
+import { encodeGroupStarts, groupStartsAddress } from "../../../base/model/group-starts.ts";
+import type { KeyedCommand } from "../../../base/model/keyed-commands.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
@@ -44,12 +51,15 @@ export class GroupCommits {
   readonly #pending: Pending<number>;
   /** The memory of the notes in unapplied log entries. `weight` counts by how much they grow the table of notes. */
   readonly #pendingNotes: Pending<number>;
+  /** The starts of groups that unapplied log entries set or remove. */
+  readonly #pendingStarts: Pending<KeyedCommand>;
 
   /** @param groupsMax Maximum number of consumer groups in all topics together. A group counts once per partition. */
   constructor(replica: Replica, shares: Shares, groupsMax: number, notesBytesMax: number) {
     this.#replica = replica;
     this.#pending = replica.leadership.pending();
     this.#pendingNotes = replica.leadership.pending();
+    this.#pendingStarts = replica.leadership.pending();
     this.#shares = shares;
     const { groups } = replica.state;
     const partsBy = (amountOf: (topicId: number) => number) => () =>
@@ -75,6 +85,11 @@ export class GroupCommits {
   /** Most bytes that a command about a group's offset takes in a log entry, apart from its metadata. */
   static bytesOf(group: Uint8Array): number {
     return COMMAND_HEADER_BYTES + POSITIONED_FIXED_BYTES + group.length;
+  }
+
+  /** Most bytes that `remove` adds: the starts of a group go with its last offset. */
+  static removalBytesOf(group: Uint8Array): number {
+    return 2 * GroupCommits.bytesOf(group);
   }
 
   get #state(): TopicsState {
@@ -171,6 +186,43 @@ export class GroupCommits {
     return this.#pending.get(nameOf(topicId, partition, group)) !== undefined;
   }
 
+  /** Like `GroupStartsTable.get`, counting unapplied log entries too. */
+  startsOf(topicId: number, group: Uint8Array): Uint8Array | undefined {
+    const pending = this.#pendingStarts.get(nameOf(topicId, 0, group));
+    if (pending === undefined) return this.#state.groupStarts.get(topicId, group);
+    return pending.kind === "keyedSet" ? pending.value : undefined;
+  }
+
+  /** Most bytes that `addStarts` adds now; 0 if it adds nothing. */
+  startsBytesOf(topicId: number, group: Uint8Array): number {
+    const value = this.#newStarts(topicId, group);
+    return value === undefined ? 0 : GroupCommits.bytesOf(group) + value.length;
+  }
+
+  /**
+   * Gives a group that has none its starts, in the log entry being built, which must have space for them. Every commit and reset
+   * over HTTP calls this. The group must exist after that entry, because only its deletion removes them.
+   */
+  addStarts(topicId: number, group: Uint8Array): void {
+    const value = this.#newStarts(topicId, group);
+    if (value !== undefined)
+      this.#putStarts({ kind: "keyedSet", ...groupStartsAddress(topicId, group), value });
+  }
+
+  /** A rocket topic needs none, because its records go without a refusal. */
+  #newStarts(topicId: number, group: Uint8Array): Uint8Array | undefined {
+    const topic = this.#state.byId(topicId);
+    if (topic?.mode !== "sealed" || this.#state.featureLevel < FEATURE.groupStarts)
+      return undefined;
+    return this.startsOf(topicId, group) ? undefined : encodeGroupStarts(topic.startOffset);
+  }
+
+  #putStarts(command: KeyedCommand): void {
+    const { batcher, openIndex } = this.#replica.writes;
+    batcher.addCommand((writer) => putCommand(writer, command));
+    this.#pendingStarts.set(nameOf(command.topicId, 0, command.key), command, openIndex);
+  }
+
   /** Adds an offset commit to the log entry being built, which must have space for it. */
   add(topicId: number, partition: number, group: Uint8Array, offset: number): void {
     const present = this.#present(nameOf(topicId, partition, group), topicId, partition, group);
@@ -211,7 +263,7 @@ export class GroupCommits {
   }
 
   #put(
-    putCommand: typeof putGroupReset,
+    put: typeof putGroupReset,
     topicId: number,
     partition: number,
     group: Uint8Array,
@@ -222,7 +274,7 @@ export class GroupCommits {
     const name = nameOf(topicId, partition, group);
     const weight = this.#present(name, topicId, partition, group) === ABSENT ? 1 : 0;
     const hour = hourOf(batcher.timestampMs);
-    batcher.addCommand((writer) => putCommand(writer, topicId, partition, offset, group, hour));
+    batcher.addCommand((writer) => put(writer, topicId, partition, offset, group, hour));
     this.#pending.set(name, next, openIndex, weight);
   }
 
@@ -234,9 +286,16 @@ export class GroupCommits {
     return held;
   }
 
+  /** Most bytes that `delete` adds. */
+  deletionBytesOf(group: Uint8Array, places: readonly Partition[]): number {
+    const topicIds = [...new Set(places.map(({ topicId }) => topicId))];
+    const started = topicIds.filter((topicId) => this.startsOf(topicId, group) !== undefined);
+    return (places.length + started.length) * GroupCommits.bytesOf(group);
+  }
+
   /** Deletes a group from partitions, in one entry. The positions of open transactions go too: a commit would bring it back. */
   delete(group: Uint8Array, places: readonly Partition[]): void {
-    this.#replica.writes.together(places.length * GroupCommits.bytesOf(group), () => {
+    this.#replica.writes.together(this.deletionBytesOf(group, places), () => {
       for (const { topicId, partition } of places) this.remove(topicId, partition, group);
     });
     const name = decodeText(group);
@@ -248,6 +307,11 @@ export class GroupCommits {
     const { batcher, openIndex } = this.#replica.writes;
     batcher.addCommand((writer) => putGroupDeleted(writer, topicId, partition, group));
     this.#pending.set(nameOf(topicId, partition, group), ABSENT, openIndex);
+    if (this.startsOf(topicId, group) === undefined) return;
+    // Deletions go upwards, so a search from the top ends early.
+    for (let other = (this.#state.byId(topicId)?.partitions ?? 0) - 1; other >= 0; other--)
+      if (this.has(topicId, other, group)) return;
+    this.#putStarts({ kind: "keyedRemoved", ...groupStartsAddress(topicId, group) });
   }
 
   /** Writes a consumer group's committed offset into the log again, so that the group does not count as idle. */

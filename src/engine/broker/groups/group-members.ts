@@ -18,6 +18,7 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { GROUP_KIND, type GroupAddress } from "../../../base/model/group-rows.ts";
+import { groupStartIn } from "../../../base/model/group-starts.ts";
 import { partsOfName, type Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -212,6 +213,12 @@ export class GroupMembers {
       return offset;
     });
     return { ...assignment, committed };
+  }
+
+  /** Like `Broker.groupStart`. A change that is under way counts, as in `assignment`. */
+  start({ topicId, group }: GroupAddress, partition: number): number | undefined {
+    const starts = this.#commits.startsOf(topicId, encodeText(group));
+    return starts && groupStartIn(starts, partition);
   }
 
   /**

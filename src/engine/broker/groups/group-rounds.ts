@@ -4,6 +4,7 @@
 
 import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../../../base/model/group-commands.ts";
+import { groupStartIn } from "../../../base/model/group-starts.ts";
 import { REDRIVE_GROUP } from "../../../base/model/queue.ts";
 import { hasName } from "../../../base/model/scopes.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -118,6 +119,7 @@ export class GroupRounds {
     const inUse: { readonly name: Uint8Array; readonly partition: number }[] = [];
     const finish = (): void => {
       if (name === undefined || !isIdle) return;
+      isNeeded ||= !this.#expiresAny && this.#needsStarts(topicId, name);
       if (!isNeeded) idle.push({ name, partitions });
       else if (this.#keptSoFar.count++ < this.#tuning.idleGroupsNamed)
         this.#keptSoFar.names.push(decodeText(name));
@@ -186,6 +188,16 @@ export class GroupRounds {
     const { startOffset, nextOffset } = this.#rangeOf(topicId, partition);
     if (topic?.mode !== "sealed") return startOffset < nextOffset;
     return Math.min(startOffset, committedOffset + 1) < (topic.reservedOffset[partition] ?? 0);
+  }
+
+  /** Like `#isNeeded`, for the partitions in which a group has no commit. */
+  #needsStarts(topicId: number, group: Uint8Array): boolean {
+    const { state } = this.#replica;
+    const starts = state.groupStarts.get(topicId, group);
+    if (starts === undefined) return false;
+    const isNeeded = (end: number, partition: number): boolean =>
+      !state.groups.has(topicId, partition, group) && groupStartIn(starts, partition) < end;
+    return state.byId(topicId)?.reservedOffset.some(isNeeded) ?? false;
   }
 
   /** Deletes an idle consumer group. Returns false if a consumer has just used the group again, or an open transaction does. */

@@ -352,7 +352,10 @@ export class KafkaGroups {
       if (lack !== undefined)
         return lack === "notes" ? "offsetMetadataTooLarge" : "invalidCommitOffsetSize";
       const offset = Math.min(nextOffset, Number.MAX_SAFE_INTEGER) - 1;
-      bytes += GroupCommits.bytesOf(group) + metadata.length;
+      bytes +=
+        nextOffset < 0
+          ? GroupCommits.removalBytesOf(group)
+          : GroupCommits.bytesOf(group) + metadata.length;
       writes.push(() =>
         nextOffset < 0
           ? commits.remove(topic.id, partition, group)
@@ -492,6 +495,6 @@ export class KafkaGroups {
       return undefined;
     });
     const submit = (): void => commits.delete(group, free);
-    return { errors, bytes: free.length * GroupCommits.bytesOf(group), submit };
+    return { errors, bytes: commits.deletionBytesOf(group, free), submit };
   }
 }

@@ -90,9 +90,10 @@ type NewPosition = Omit<PendingPosition, "order">;
 
 const nameOf = (position: GroupPartition): string => `${nameOfPlace(position)} ${position.group}`;
 
-const bytesOf = ({ group, metadata }: NewPosition): number => {
+const bytesOf = ({ group, metadata, nextOffset }: NewPosition): number => {
   const name = encodeText(group);
-  return GroupCommits.bytesOf(name) + metadata.length + COMMAND_RESERVED_BYTES + name.length;
+  const commit = nextOffset < 0 ? GroupCommits.removalBytesOf(name) : GroupCommits.bytesOf(name);
+  return commit + metadata.length + COMMAND_RESERVED_BYTES + name.length;
 };
 
 const memoryOf = ({ positions, positionBytes }: Running): number =>

@@ -140,13 +140,16 @@ function openSource(
     const pinned = topic as PinnedTopic;
     const { startOffset, nextOffset } = pinned.partition(partition);
     const given = resumed === undefined ? offsetAt(starts, i) : (resumed.from[i] ?? 0);
-    const asked = given ?? committedEnd(pinned, partition, request.group) ?? 0;
+    const group = given === undefined ? request.group : undefined;
+    const position =
+      group === undefined ? undefined : pinned.broker.groupPosition(pinned.id, partition, group);
+    const asked = given ?? position ?? 0;
     // Any other start means the oldest record that is left.
-    const isExact = !acceptsLoss && (resumed !== undefined || (asked > 0 && !isTimed));
+    const isExact =
+      !acceptsLoss && ((resumed ?? position) !== undefined || (asked > 0 && !isTimed));
     const to = resumed?.to?.[i] ?? nextOffset;
     // A page must not pass the end of its round: the next round judges what was deleted there.
     const from = Math.max(asked, Math.min(startOffset, to));
-    const group = given === undefined ? request.group : undefined;
     const start = { topicId: pinned.id, partition, offset: asked, group };
     const isPassed = isExact && asked < Math.min(startOffset, to);
     const isLost = isPassed && (resumed ? mayHaveLost : hasLost)(pinned.broker, start);
@@ -187,15 +190,4 @@ function offsetAt(
 ): number | undefined {
   if (typeof starts !== "number") return starts?.[index];
   return index === 0 || starts <= 0 ? starts : undefined;
-}
-
-/** The offset after the last offset that a consumer group has committed. */
-function committedEnd(
-  topic: PinnedTopic,
-  partition: number,
-  group: string | undefined,
-): number | undefined {
-  const committed =
-    group === undefined ? undefined : topic.broker.committedOffset(topic.id, partition, group);
-  return committed === undefined ? undefined : committed + 1;
 }

@@ -195,6 +195,7 @@ const BROKER: Choices<BrokerTuning> = {
   newReaderMs: [],
   newReadersBytesMax: [],
   newReadersToldBytes: [],
+  givenPagesBytesMax: [0, 2000],
 
   firingWorkMax: [],
   cronWork: [],

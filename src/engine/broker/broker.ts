@@ -30,6 +30,7 @@ import { NO_SETTINGS, type Topic, type TopicRequest } from "../topics/mod.ts";
 import { Backups } from "./backups.ts";
 import { type ControlLimits, Controls } from "./controls.ts";
 import { Deletions } from "./deletions.ts";
+import type { GivenPages } from "./groups/given-pages.ts";
 import type { GroupChanges } from "./groups/group-changes.ts";
 import type { GroupMembers } from "./groups/group-members.ts";
 import type { GroupRounds } from "./groups/group-rounds.ts";
@@ -85,6 +86,7 @@ export class Broker {
   readonly groupRounds: GroupRounds;
   readonly groupMembers: GroupMembers;
   readonly newReaders: NewReaders;
+  readonly givenPages: GivenPages;
   readonly hooks: HookReceiver;
   readonly kafkaGroups: KafkaGroups;
   readonly kafkaTransactions: KafkaTransactions;
@@ -141,8 +143,9 @@ export class Broker {
     this.keyValues = new KeyValues(replica, limits, tuning, shares, keyShares);
     this.keyReads = new KeyReads(replica, this.keyValues, tuning);
     this.keyChanges = new KeyChanges(replica, tuning);
-    const groups = groupServicesOf(replica, limits, shares, tuning, records.range.bind(records));
-    const { commits: groupCommits, members } = groups;
+    const groups = groupServicesOf(replica, limits, shares, tuning, records);
+    const { commits: groupCommits, members, given: givenPages } = groups;
+    this.givenPages = givenPages;
     this.groupRounds = groups.rounds;
     this.groupMembers = members;
     this.newReaders = new NewReaders(replica, tuning);
@@ -160,7 +163,14 @@ export class Broker {
     const schedules = new Schedules(replica, shares, limits.scheduleBytesMax, tuning);
     this.schedules = schedules;
     this.firings = new Firings(replica, schedules, rules, queues.firingRetries, tuning);
-    this.transactions = new Transactions({ ...common, keyValues, queues, schedules, keyShares });
+    this.transactions = new Transactions({
+      ...common,
+      keyValues,
+      queues,
+      schedules,
+      keyShares,
+      givenPages,
+    });
     const retentionPass = new RetentionPass({ replica, controls, rocket, queues, records }, tuning);
     this.retentionPass = retentionPass;
     this.deletions = new Deletions({ replica, controls, rocket, retentionPass });
@@ -178,7 +188,10 @@ export class Broker {
     const { groupMembers: members, queues, relay } = this;
     return {
       topicChanged: (topicId) => {
-        if (this.replica.state.byId(topicId) === undefined) this.rocket.forget(topicId);
+        if (this.replica.state.byId(topicId) === undefined) {
+          this.rocket.forget(topicId);
+          this.givenPages.forget(topicId);
+        }
         wakeReaders(this.replica, topicId);
         queues.topicChanged(topicId);
       },

@@ -6,7 +6,7 @@ import type { Replica } from "../replica/mod.ts";
 
 type Counted = { readonly bytes: number };
 type Owners = Readonly<
-  Record<"queues" | "sequences" | "newReaders", { readonly memoryBytes: number }> &
+  Record<"queues" | "sequences" | "newReaders" | "givenPages", { readonly memoryBytes: number }> &
     Record<"kafkaGroups" | "kafkaTransactions", { counts(): Counted }> & {
       replica: Replica;
       hooks: { usage: Counted };
@@ -32,7 +32,8 @@ function ownersOf(broker: Owners): Readonly<Record<string, () => number>> {
       state.groupRows.memoryBytes +
       state.groupStarts.memoryBytes +
       broker.kafkaGroups.counts().bytes +
-      broker.newReaders.memoryBytes,
+      broker.newReaders.memoryBytes +
+      broker.givenPages.memoryBytes,
     queues: () => broker.queues.memoryBytes + state.queues.size * STATE.queues,
     schedules: () => state.schedules.memoryBytes,
     producers: () => broker.sequences.memoryBytes,

@@ -37,6 +37,7 @@ import {
 } from "../../base/model/transaction.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
 import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../topics/mod.ts";
+import type { GivenPages } from "./groups/given-pages.ts";
 import { GroupCommits } from "./groups/group-commits.ts";
 import type { GroupMembers } from "./groups/group-members.ts";
 import {
@@ -81,6 +82,7 @@ interface Dependencies {
   readonly keyValues: KeyValues;
   readonly groupCommits: GroupCommits;
   readonly members: GroupMembers;
+  readonly givenPages: GivenPages;
   readonly queues: Queues;
   readonly rules: RecordRules;
   readonly schedules: Schedules;
@@ -207,7 +209,7 @@ export class Transactions {
     { placed, acked, scheduled, nowMs }: Checked,
     note: (outcome: TransactionOutcome) => void,
   ): void {
-    const { replica, keyValues, groupCommits, queues, rules, schedules } = this.#deps;
+    const { replica, keyValues, groupCommits, givenPages, queues, rules, schedules } = this.#deps;
     const { idempotencyKey, kv, ack } = transaction;
     for (const { topic, partition, requests } of placed)
       for (const request of requests) rules.append(topic, partition, request);
@@ -216,6 +218,7 @@ export class Transactions {
       const name = encodeText(group);
       groupCommits.addStarts(id, name);
       groupCommits.add(id, partition, name, offset);
+      givenPages.committed(id, group, partition);
     }
     for (const message of acked) queues.acknowledge(message);
     for (const { write } of scheduled) if (write !== undefined) schedules.add(write);
@@ -329,13 +332,15 @@ export class Transactions {
     offset,
     ...committer
   }: TransactionCommit): Refusal | undefined {
-    const { groupCommits, members } = this.#deps;
+    const { groupCommits, members, givenPages } = this.#deps;
     const found = this.#topic(name, partition);
     if (!found.ok) return found.error;
     const topic = found.value;
     if (!isLabel(group)) return refuse("invalid_parameter", `A group's name ${LABEL_RULE}`);
     const foreign = members.commitRefusal(topic.id, group, [partition], committer);
     if (foreign !== undefined) return foreign;
+    const skipping = givenPages.refusal(topic, group, { partition, offset }, committer);
+    if (skipping !== undefined) return skipping;
     const end = topic.reservedOffset[partition] ?? 0;
     if (offset >= end)
       return refuse(

@@ -180,6 +180,8 @@ export interface BrokerTuning {
   /** The memory for such groups, beyond which no further one is noted, and the part that one report to the peers names. */
   readonly newReadersBytesMax: number;
   readonly newReadersToldBytes: number;
+  /** The memory in which the leader notes the pages of groups. Beyond it, the leader forgets them all. */
+  readonly givenPagesBytesMax: number;
   /** Most paused keys of a work queue, and their most characters in base64. They are part of its settings. */
   readonly pausedKeysMax: number;
   readonly pausedKeyCharsMax: number;
@@ -367,6 +369,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   newReaderMs: 600_000,
   newReadersBytesMax: 3_000_000,
   newReadersToldBytes: 50_000,
+  givenPagesBytesMax: 4_000_000,
   pausedKeysMax: 200,
   pausedKeyCharsMax: 16_000,
 

@@ -20,6 +20,8 @@ export interface PagePart {
   endOffset: number;
   /** Whether the page may pass records that are deleted while it is read. Otherwise it ends before them, for the next read to judge. */
   maySkip: boolean;
+  /** The append time of the last record that the page has of this partition. */
+  lastMs?: number | undefined;
 }
 
 /** Encodes the records of a page for one protocol. */
@@ -230,6 +232,7 @@ export class FairPage<T> {
         quota.records -= 1;
         quota.bytes -= bytes;
         part.nextOffset = cursor.offset + 1;
+        part.lastMs = slice.timestampMs;
       }
       part.nextOffset = Math.max(part.nextOffset, slice.baseOffset + slice.count);
     }

@@ -217,7 +217,7 @@ function pollPartitions<T>(
     if (offset >= 0 && offset < startOffset) skipped.push(partition);
     const from = Math.max(offset, startOffset);
     available += topic.recordCount(partition, from);
-    parts.push({ partition, nextOffset: from, endOffset: nextOffset, maySkip });
+    parts.push({ partition, nextOffset: from, endOffset: nextOffset, maySkip, lastMs: undefined });
   }
   const wanted = { topicId: topic.id, offsets };
   const stale = available < poll.wantedRecords ? staleRefusal(services, request) : undefined;

@@ -7,6 +7,7 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../../topics/mod.ts";
 import { settled, TOO_MANY } from "../settled.ts";
+import type { GivenPages } from "./given-pages.ts";
 import { GroupCommits } from "./group-commits.ts";
 import type { Committer, GroupMembers } from "./group-members.ts";
 import type { GroupRounds, RangeOf } from "./group-rounds.ts";
@@ -66,6 +67,7 @@ export class GroupChanges {
   readonly #groupCommits: GroupCommits;
   readonly #groupRounds: GroupRounds;
   readonly #members: GroupMembers;
+  readonly #given: GivenPages;
   readonly #rangeOf: RangeOf;
   readonly #waitingMax: number;
 
@@ -78,6 +80,7 @@ export class GroupChanges {
     groupCommits: GroupCommits,
     groupRounds: GroupRounds,
     members: GroupMembers,
+    given: GivenPages,
     rangeOf: RangeOf,
     waitingMax: number,
   ) {
@@ -85,6 +88,7 @@ export class GroupChanges {
     this.#groupCommits = groupCommits;
     this.#groupRounds = groupRounds;
     this.#members = members;
+    this.#given = given;
     this.#rangeOf = rangeOf;
     this.#waitingMax = waitingMax;
   }
@@ -122,7 +126,10 @@ export class GroupChanges {
     const partitions = offsets.map(({ partition }) => partition);
     const invalid =
       this.#invalidOf(topic, request) ??
-      this.#members.commitRefusal(topic.id, request.group, partitions, request);
+      this.#members.commitRefusal(topic.id, request.group, partitions, request) ??
+      offsets
+        .map((place) => this.#given.refusal(topic, request.group, place, request))
+        .find(Boolean);
     if (invalid !== undefined) return answer(fail(invalid));
     const ends = offsets.map(({ partition, offset }) => this.#endFor(topic, partition, offset + 1));
     if (before === undefined && offsets.some(({ offset }, i) => offset >= (ends[i] ?? 0)))
@@ -140,6 +147,7 @@ export class GroupChanges {
       const { committedOffset: offset } = outcomes[i] ?? NOTHING_COMMITTED;
       return offset === undefined ? [] : [{ partition, offset }];
     });
+    for (const { partition } of places) this.#given.committed(topic.id, request.group, partition);
     return this.#move(topic, group, places, outcomes);
   }
 

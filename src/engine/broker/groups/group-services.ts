@@ -7,8 +7,10 @@ import type { Shares } from "../../../base/model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
 import type { ControlLimits } from "../controls.ts";
+import type { RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Coordinator } from "./coordinator.ts";
+import { GivenPages } from "./given-pages.ts";
 import { GroupChanges } from "./group-changes.ts";
 import { GroupCommits } from "./group-commits.ts";
 import { GroupMembers } from "./group-members.ts";
@@ -24,8 +26,9 @@ export function groupServicesOf(
   { groupsMax, groupIdleMsMax, waitingMax }: ControlLimits,
   shares: Shares,
   tuning: BrokerTuning,
-  rangeOf: RangeOf,
+  records: RecordReads,
 ) {
+  const rangeOf: RangeOf = (topicId, partition) => records.range(topicId, partition);
   const store: GroupStore = new GroupStore(replica, tuning.groupStepBytes, (place) =>
     place.topicId === KEYED_NO_TOPIC
       ? kafkaCoordinator.group(place.group)?.image()
@@ -56,12 +59,13 @@ export function groupServicesOf(
     { replica, commits, rounds, coordinator, kafka: kafkaCoordinator, store, shares },
     tuning,
   );
-  const changes = new GroupChanges(replica, commits, rounds, members, rangeOf, waitingMax);
+  const given = new GivenPages(replica, commits, records, tuning);
+  const changes = new GroupChanges(replica, commits, rounds, members, given, rangeOf, waitingMax);
   const kafka = new KafkaGroups(
     { replica, commits, rounds, members, kafka: kafkaCoordinator, store, waitingMax },
     tuning,
   );
-  return { commits, rounds, members, changes, kafka };
+  return { commits, rounds, members, given, changes, kafka };
 }
 
 function catalogOf(replica: Replica): Catalog {

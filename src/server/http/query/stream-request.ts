@@ -27,6 +27,9 @@ export function streamRequest(
 ): Result<ProcessRequest, Refusal> {
   const lost = opened.find((one) => one.lost !== undefined)?.lost;
   if (lost !== undefined) return fail(lostReaders.refuse(lost.start, lost.startOffset));
+  // A group may commit what a query has read under its name, and the `next_offsets` of any join.
+  for (const { topic, source } of opened)
+    if (kind === "join" || source.group !== undefined) topic?.broker.givenPages.forget(topic.id);
   const decode = requests.map((request) => request.decode ?? null);
   return succeed({
     request: { kind, isLines: form === "lines", sources: opened.map(({ source }) => source) },

@@ -21,7 +21,7 @@ const DOC: RouteDoc = {
   id: "commit",
   summary: "Commit the offsets of a group",
   description:
-    "`offset` is the offset of the last processed record: after reading up to `next_offset`, commit `next_offset - 1`. `offsets` commits several partitions at once: send the `commit` of a consume of all partitions. An offset past the end commits the last record. An offset below the committed one is ignored.",
+    "`offset` is the offset of the last processed record: after reading up to `next_offset`, commit `next_offset - 1`. `offsets` commits several partitions at once: send the `commit` of a consume of all partitions. An offset past the end commits the last record. An offset below the committed one is ignored. The `next_offset` of a truncated page is refused where the node knows that the group has not got that record.",
   tag: "groups",
   access: "consume",
   body: AnyCommitBody,

@@ -164,13 +164,15 @@ function reply(
   const { broker } = services;
   const [only] = parts;
   const warned = endOf(query, fetched.share);
+  const replyWith = (endOfPage: () => string): Outcome | Promise<Outcome> =>
+    replyWithPage(services, scope, fetched, query, () => {
+      const isTruncated = parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
+      broker.givenPages.note(topic.id, path.group, parts, isTruncated);
+      return endOfPage();
+    });
   if (path.partition !== undefined && only !== undefined) {
     const committed = broker.committedOffset(topic.id, only.partition, path.group) ?? null;
-    return replyWithPage(
-      services,
-      scope,
-      fetched,
-      query,
+    return replyWith(
       () => `,"next_offset":${only.nextOffset},"committed_offset":${committed}${warned}`,
     );
   }
@@ -181,7 +183,7 @@ function reply(
     fetched.skipped.includes(partition) ||
     query.offsets?.has(partition) === true ||
     (query.offset ?? query.since ?? query.since_ms) !== undefined;
-  return replyWithPage(services, scope, fetched, query, () => {
+  return replyWith(() => {
     const moved = parts.filter((part, i) => part.nextOffset !== before[i] || isAsked(part));
     const next = moved.map(({ partition, nextOffset }) => `"${partition}":${nextOffset}`);
     const commit = moved

@@ -198,3 +198,19 @@ test.each([
   expect(await offsetsOf(path)).toEqual([]);
   await waitUntil("the problem is gone", async () => (await problemsOf(topic)).length === 0);
 });
+
+test("SQL goes on at its own next_offsets after partitions were added", async () => {
+  const topic = await client.topic();
+  await write(topic, 0, 2);
+  const sql = `select "partition", "offset" from "${topic}" order by 1`;
+  const { stats } = (await client.post("/broker/sql", { sql })).json;
+  await client.post("/broker/topics", { name: topic, partitions: 4 });
+  for (const partition of [0, 3]) await write(topic, partition, 1);
+  const from = (offsets) => client.post("/broker/sql", { sql, from_offsets: { [topic]: offsets } });
+
+  expect((await from(stats.tables[topic].next_offsets)).json.rows).toEqual([
+    [0, 2],
+    [3, 0],
+  ]);
+  await client.refused(from([0, 0, 0, 0, 0]), "invalid_parameter");
+});

@@ -180,7 +180,10 @@ export function sqlTests(client: () => ContractClient): void {
       }
       expect(seen).toEqual([0, 1, 2, 3, 4, 5]);
       expect(offsets).toEqual([3, 3]);
-      const wrong = sql({ sql: `select 1 from ${quoted(topic)}`, from_offsets: { [topic]: [1] } });
+      const wrong = sql({
+        sql: `select 1 from ${quoted(topic)}`,
+        from_offsets: { [topic]: [1, 1, 1] },
+      });
       await client().refused(wrong, "invalid_parameter");
     });
 

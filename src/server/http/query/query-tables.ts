@@ -165,12 +165,13 @@ async function partsOf(
   offsets: readonly number[] | undefined,
   name: string,
 ): Promise<Result<readonly Part[], Refusal>> {
-  if (offsets !== undefined && offsets.length !== topic.partitions)
+  // The topic may have gained partitions since a reply returned the offsets.
+  if (offsets !== undefined && offsets.length > topic.partitions)
     return fail(
       invalidParameter(
         `from_offsets.${name}`,
         offsets,
-        `must have one offset for each partition: ${topic.partitions}`,
+        `must have at most one offset per partition: ${topic.partitions}`,
       ),
     );
   const since = sinceOf(services, query);

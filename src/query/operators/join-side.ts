@@ -67,6 +67,25 @@ interface Progress {
   leadMs: number;
 }
 
+/** Where records begin that a side has kept for later partners, and that retention has deleted. */
+export interface Expired {
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** The newest of such records. */
+interface Lost extends Expired {
+  /** None of them has a later time. */
+  readonly timeMs: number;
+}
+
+/** What a side needs to know of its page. */
+interface SidePage {
+  readonly saved: SavedSide | undefined;
+  /** What has expired since the round before. Undefined: the join goes on whatever it has lost. */
+  readonly expired: readonly Expired[] | undefined;
+}
+
 /** A side between two pages. */
 export interface SavedSide {
   readonly parts: readonly Part[];
@@ -77,6 +96,7 @@ export interface SavedSide {
   readonly isWhole: boolean;
   /** The fields of the request that no record has had; null until there is a record. */
   readonly unseen: readonly string[] | null;
+  readonly lost?: Lost | undefined;
 }
 
 const NO_OFFSET = Number.MAX_SAFE_INTEGER;
@@ -96,6 +116,9 @@ export class Side {
   withoutKey = 0;
   withoutTime = 0;
   late = 0;
+  /** Set once the other side has read a record that an expired one of this side could match. */
+  missed: Expired | undefined;
+  #lost: Lost | undefined;
   readonly #input: JoinInput;
   readonly #spec: JoinSpec;
   readonly #isPaged: boolean;
@@ -111,12 +134,7 @@ export class Side {
   #reloaded = 0;
   #item = 0;
 
-  constructor(
-    plan: SidePlan,
-    spec: JoinSpec,
-    input: JoinInput,
-    page: { readonly saved: SavedSide | undefined } | undefined,
-  ) {
+  constructor(plan: SidePlan, spec: JoinSpec, input: JoinInput, page: SidePage | undefined) {
     const saved = page?.saved;
     this.plan = plan;
     this.#spec = spec;
@@ -134,6 +152,11 @@ export class Side {
     this.#matched = new RecordSet(saved?.matched);
     this.#hasRecords = Array.isArray(saved?.unseen);
     if (saved?.unseen) plan.missing.keepOnly(saved.unseen);
+    this.#lost = page?.expired && saved?.lost;
+    for (const expired of page?.expired ?? []) {
+      const timeMs = this.#part(expired.partition).newestMs;
+      if (timeMs > (this.#lost?.timeMs ?? NO_TIME)) this.#lost = { ...expired, timeMs };
+    }
   }
 
   /** The append time of the next record; infinite after the last. */
@@ -270,6 +293,7 @@ export class Side {
         matched: this.#matched.save(neededOf),
         isWhole: this.#isWhole,
         unseen: this.#hasRecords ? this.plan.missing.paths : null,
+        lost: this.#lost,
       },
     };
   }
@@ -294,6 +318,9 @@ export class Side {
     const mark = markOfAll(keys);
     if (mark === undefined && isNew) this.withoutKey += 1;
     if ((mark === undefined && !isOuter) || this.wanted?.has(mark) === false) return;
+    const lost = this.other.#lost;
+    if (isNew && lost !== undefined && timeMs - this.#spec.size_ms <= lost.timeMs)
+      this.other.missed = lost;
     const isOld = offset < part.oldTo;
     const isMatched = !isNew && this.#matched.had(place);
     const shown = project(record);

@@ -6,12 +6,21 @@
 //
 // A page is the same run, suspended when enough records are closed. All pages over the records that existed at the first
 // one are a round. A windowed inner join can go on with further rounds, which leave out the pairs of two old records.
+// Retention may delete the old records that such a join keeps, as in a quiet time. That is a loss only once a new record
+// arrives whose time is near enough to match one of them.
 
-import type { Refusal } from "../../base/model/errors.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { equals, type Fields, keyText, type Mark, type Value } from "./compare.ts";
 import { KeyIndex } from "./join-bucket.ts";
 import type { JoinPlan, SideName } from "./join-plan.ts";
-import { type JoinInput, type Member, NO_TIME, type SavedSide, Side } from "./join-side.ts";
+import {
+  type Expired,
+  type JoinInput,
+  type Member,
+  NO_TIME,
+  type SavedSide,
+  Side,
+} from "./join-side.ts";
 import { limitExceeded, type StreamLimits } from "./limits.ts";
 import { warningsOfShares } from "./omissions.ts";
 import type { Place } from "./record-set.ts";
@@ -50,6 +59,8 @@ export interface JoinPage {
   readonly limits: Readonly<Record<SideName, number>>;
   /** Whether no record can be appended to one topic with an older time than the other topic has. */
   readonly sharesClock: boolean;
+  /** For each side, the kept records that have expired since the round before. Undefined: the join accepts any loss. */
+  readonly expired?: Readonly<Record<SideName, readonly Expired[]>> | undefined;
 }
 
 /** The numbers of records at which a join changes its ways. Tests make them small. */
@@ -100,7 +111,12 @@ export class JoinRun {
     sizes = JOIN_SIZES,
   ) {
     const sideOf = (name: SideName): Side =>
-      new Side(plan[name], plan.spec, inputs[name], page && { saved: page.saved?.[name] });
+      new Side(
+        plan[name],
+        plan.spec,
+        inputs[name],
+        page && { saved: page.saved?.[name], expired: page.expired?.[name] },
+      );
     this.left = sideOf("left");
     this.right = sideOf("right");
     this.left.other = this.right;
@@ -162,7 +178,8 @@ export class JoinRun {
     for (let reads = isPage || !isWindowed ? 0 : lead; ; ) {
       for (let side = this.#next(); side !== undefined && reads-- > 0; side = this.#next())
         side.read();
-      const refusal = left.refusal ?? right.refusal ?? this.#sweep();
+      const refusal =
+        left.refusal ?? right.refusal ?? lossOf(left) ?? lossOf(right) ?? this.#sweep();
       if (refusal !== undefined) return refusal;
       if (this.#next() === undefined || this.#isPageOver) return undefined;
       if (isWindowed) this.#output.swept?.();
@@ -399,6 +416,15 @@ export class JoinRun {
     });
   }
 }
+
+/** Only the node knows how far the loss reaches, so it completes this refusal. */
+const lossOf = ({ missed, plan }: Side): Refusal | undefined =>
+  missed &&
+  refuse("offset_out_of_range", undefined, {
+    side: plan.name,
+    partition: missed.partition,
+    lost_from: missed.offset,
+  });
 
 const placeOf = ({ partition, offset, item }: Place): Place => ({ partition, offset, item });
 

@@ -1,6 +1,6 @@
 // A query or a join, as the node hands it to a query process.
 
-import type { compileJoin, compileQuery } from "../operators/mod.ts";
+import type { compileJoin, compileQuery, JoinPage } from "../operators/mod.ts";
 import type { Decoding, PartitionRange } from "./sql-request.ts";
 
 /** Describes which records a query, or one side of a join, reads. */
@@ -49,4 +49,5 @@ export interface PageRequest {
   readonly guards: readonly ({ readonly records?: number | undefined } | null)[];
   /** See `JoinPage`. */
   readonly sharesClock: boolean;
+  readonly expired?: JoinPage["expired"];
 }

@@ -202,6 +202,44 @@ test("a live join finds topics and partitions that come later, and lets old reco
   expect(await goOn()).toEqual([]);
 });
 
+test.each([
+  ["append times", { size_ms: 1 }],
+  ["event times", { size_ms: 10, allowed_lateness_ms: 10, left_field: "ts", right_field: "ts" }],
+])("a live join by %s goes on after a quiet time longer than the retention", async (_, window) => {
+  const topics = [await client.topic(), await client.topic()];
+  const body = joinOf(...topics, { window });
+  const pair = (id) =>
+    client.post("/broker/txn", {
+      produce: topics.map((topic) => ({ topic, value: { id, ts: 1000 * id } })),
+    });
+  await pair(1);
+  const [{ cursor }] = await pagesOf(body);
+  for (const topic of topics) await expire(topic);
+  const [quiet] = await pagesOf(body, cursor);
+  await pair(2);
+
+  for (const from of [cursor, quiet.cursor])
+    expect((await pagesOf(body, from))[0].rows.map(({ key }) => key)).toEqual(["2"]);
+});
+
+test("a live join is refused once a new record could have matched an expired one", async () => {
+  const [left, right] = [await topicOf(numbered(2)), await topicOf(numbered(1))];
+  const body = joinOf(left, right, { window: { size_ms: 3_600_000 } });
+  const [{ cursor }] = await pagesOf(body);
+  await expire(left);
+  const [quiet] = await pagesOf(body, cursor);
+  await store(right, numbered(1, {}, 1));
+
+  for (const from of [cursor, quiet.cursor])
+    expect(await join({ ...body, cursor: from })).toMatchObject({
+      status: 410,
+      json: { partition: 0, lost_from: 0, lost_to: 1, first_offset: 2 },
+    });
+  const { json } = await join({ ...body, cursor: quiet.cursor }, "?strict=0");
+  await store(right, numbered(1));
+  expect((await join({ ...body, cursor: json.cursor })).status).toBe(200);
+});
+
 test.each([10, 20])("records below %d that were deleted on request are passed", async (end) => {
   const [topic, other] = [await topicOf(numbered(20)), await topicOf(numbered(20))];
   const body = joinOf(other, topic, { window: { size_ms: 3_600_000 } });

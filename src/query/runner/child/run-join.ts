@@ -73,10 +73,11 @@ function collector(): () => void {
 }
 
 /** A side without a limit has that of the other. */
-const pageOf = ({ state, limits: [left, right], sharesClock }: PageRequest) => ({
+const pageOf = ({ state, limits: [left, right], sharesClock, expired }: PageRequest) => ({
   saved: state === undefined ? undefined : savedIn(state),
   limits: { left: left ?? right ?? Infinity, right: right ?? left ?? Infinity },
   sharesClock,
+  expired,
 });
 
 /** The fields that follow the rows in the reply to a join. */

@@ -10,6 +10,7 @@ import {
   type PageRequest,
   readCursor,
 } from "../../../query/runner/mod.ts";
+import type { ReadStart } from "../../serving/mod.ts";
 import type { Call } from "../route.ts";
 import type { JoinRequest } from "../schemas/streams.ts";
 import type { HttpServices } from "../services.ts";
@@ -42,7 +43,8 @@ export async function openPage(
     const source = { name, request: { ...body[name], limit: undefined } };
     if (cursor === undefined) return source;
     const { from, to } = cursor.sides[i] as CursorSide;
-    return { ...source, resumed: cursor.next === "page" ? { from, to } : { from } };
+    if (cursor.next === "page") return { ...source, resumed: { from, to } };
+    return { ...source, resumed: { from }, readTo: to };
   });
   let opened = await openSources(services, call, wanted, acceptsLoss);
   if (opened.ok && misfitOf(cursor, opened.value) !== undefined) {
@@ -76,8 +78,26 @@ export async function openPage(
         : null,
     ),
     sharesClock: left?.mode === right?.mode,
+    ...(!acceptsLoss && { expired: { left: expiredOf(sources[0]), right: expiredOf(sources[1]) } }),
   };
   return succeed({ page, sources });
+}
+
+const expiredOf = (source: OpenSource | undefined): Omit<ReadStart, "topicId">[] =>
+  source?.expired.map(({ partition, offset }) => ({ partition, offset })) ?? [];
+
+/** Completes the refusal of a join that has needed an expired record, and returns any other as it is. */
+export function explainLoss(
+  { lostReaders }: HttpServices,
+  sources: readonly OpenSource[],
+  refusal: Refusal,
+): Refusal {
+  const { side, partition, lost_from: offset } = refusal.fields ?? {};
+  const topic = sources.find((_, i) => SIDES[i] === side)?.topic;
+  if (topic === undefined || typeof partition !== "number" || typeof offset !== "number")
+    return refusal;
+  const start = { topicId: topic.id, partition, offset };
+  return lostReaders.refuse(start, topic.partition(partition).startOffset);
 }
 
 function cursorIn(text = "", request: string): Result<JoinCursor, Refusal> {

@@ -50,6 +50,8 @@ export interface ProcessRequest
   readonly topicOf?: (source: number) => PinnedTopic | undefined;
   /** Set if retention has overtaken the reading of a source at this offset. */
   readonly lossAt?: (source: number, partition: number, offset: number) => Refusal | undefined;
+  /** Adds to a refusal of the process what only the node knows. */
+  readonly explain?: (refusal: Refusal) => Refusal;
 }
 
 /** The options for running one request in a query process. */
@@ -120,9 +122,10 @@ async function answer(
   const opened = await resultOf(open);
   if (!opened.ok) return reply.fail(opened.error);
   const send: QueryHost["send"] = (piece, coverage) => reply.send(piece, headersOf(coverage));
-  const ending = await run(services, call, { ...opened.value, timeMsMax, send });
+  const { explain, ...request } = opened.value;
+  const ending = await run(services, call, { ...request, timeMsMax, send });
   if (ending.ok) return reply.end(ending.value.piece, headersOf(ending.value));
-  return reply.fail(ending.error);
+  return reply.fail(explain?.(ending.error) ?? ending.error);
 }
 
 function run(

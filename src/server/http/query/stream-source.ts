@@ -24,6 +24,8 @@ export interface WantedSource {
   readonly request: SourceRequest;
   /** Set if a cursor says where to start, and perhaps where to end. */
   readonly resumed?: Pick<CursorSide, "from"> & Partial<Pick<CursorSide, "to">>;
+  /** Set if a join begins a later round: the end of the records that it has read. */
+  readonly readTo?: readonly number[];
 }
 
 /** The resolved input of a query or join. `topic` is undefined when the topic does not exist yet. */
@@ -34,6 +36,8 @@ export interface OpenSource {
   readonly isShortened: boolean;
   /** The first start that retention has passed. */
   readonly lost: Loss | undefined;
+  /** The starts at which retention has deleted only records below `readTo`. They do not count for `lost`. */
+  readonly expired: readonly ReadStart[];
   /** Set if retention has overtaken the request, which reads at this offset. */
   lossAt(partition: number, offset: number): Refusal | undefined;
 }
@@ -132,7 +136,7 @@ export function overtakenAt(
 
 function openSource(
   services: HttpServices,
-  { request, resumed, topic, partitions, starts }: FoundSource,
+  { request, resumed, readTo, topic, partitions, starts }: FoundSource,
   acceptsLoss: boolean,
 ): OpenSource {
   const isTimed = request.since !== undefined || request.since_ms !== undefined;
@@ -152,15 +156,31 @@ function openSource(
     const from = Math.max(asked, Math.min(startOffset, to));
     const start = { topicId: pinned.id, partition, offset: asked, group };
     const isPassed = isExact && asked < Math.min(startOffset, to);
-    const isLost = isPassed && (resumed ? mayHaveLost : hasLost)(pinned.broker, start);
+    const hasExpired = isPassed && (resumed ? mayHaveLost : hasLost)(pinned.broker, start);
+    const unread = { ...start, offset: readTo?.[i] ?? asked };
+    const isLost = hasExpired && unread.offset < startOffset && mayHaveLost(pinned.broker, unread);
     const isHidden = pinned.writtenOffset(partition) > to;
-    return { partition, from, to, start, startOffset, isExact, isPassed, isLost, isHidden };
+    return {
+      partition,
+      from,
+      to,
+      start,
+      startOffset,
+      isExact,
+      isPassed,
+      hasExpired,
+      isLost,
+      isHidden,
+    };
   });
   const { limit } = request;
   return {
     topic,
     isShortened: parts.some(({ isPassed }) => isPassed),
     lost: parts.find(({ isLost }) => isLost),
+    expired: parts
+      .filter(({ hasExpired, isLost }) => hasExpired && !isLost)
+      .map(({ start }) => start),
     lossAt: (partition, offset) => {
       const part = parts[partitions.indexOf(partition)];
       if (acceptsLoss || topic === undefined || (offset === part?.from && !part.isExact)) return;

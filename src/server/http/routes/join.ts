@@ -4,7 +4,7 @@ import { limits } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { JoinSpec } from "../../../query/operators/mod.ts";
-import { openPage } from "../query/join-page.ts";
+import { explainLoss, openPage } from "../query/join-page.ts";
 import type { ProcessRequest } from "../query/process-reply.ts";
 import { type StreamOptions, streamRequest } from "../query/stream-request.ts";
 import { openSources } from "../query/stream-source.ts";
@@ -45,14 +45,13 @@ export async function openJoin(
   if (body.cursor !== undefined) {
     const opened = await openPage(services, call, body, spec, acceptsLoss);
     if (!opened.ok) return opened;
-    return streamRequest(
-      services,
-      "join",
-      form,
-      { spec, page: opened.value.page },
-      requests,
-      opened.value.sources,
-    );
+    const { page, sources } = opened.value;
+    const request = streamRequest(services, "join", form, { spec, page }, requests, sources);
+    if (!request.ok) return request;
+    return succeed({
+      ...request.value,
+      explain: (refusal) => explainLoss(services, sources, refusal),
+    });
   }
   const wanted = [
     { name: "left", request: body.left },

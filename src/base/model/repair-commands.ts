@@ -29,6 +29,13 @@ export const logIdOf = ({ self: { clusterId }, state: { logMark } }: LogOwner): 
         .map((byte, i) => byte ^ (logMark[i] ?? 0))
         .toHex();
 
+/**
+ * A number below 2^28 that depends on the id of a log. A restored log repeats the terms and indexes of the old one, so counters
+ * that clients send back begin at this number.
+ */
+export const logSaltOf = (owner: LogOwner): number =>
+  Number.parseInt(logIdOf(owner).slice(0, 7), 16);
+
 /** The command that states by how much a partition's files have less than was written to it. */
 export function bytesLost(topicId: number, partition: number, bytes: number): KeyedCommand {
   const value = new Uint8Array(8);

@@ -74,9 +74,9 @@ export class Coordinator {
     this.#changed = changed;
   }
 
-  /** Starts a time as the leader. */
-  begin(term: number): void {
-    this.#generation = Math.max(this.#generation, term * TERM_GENERATIONS);
+  /** Starts a time as the leader. @param salt See `logSaltOf`. */
+  begin(term: number, salt: number): void {
+    this.#generation = Math.max(this.#generation, term * TERM_GENERATIONS + salt);
   }
 
   /** What a later leader needs to go on with a group. Undefined: it has no members. */

@@ -19,6 +19,7 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { GROUP_KIND, type GroupAddress } from "../../../base/model/group-rows.ts";
 import { groupStartIn } from "../../../base/model/group-starts.ts";
+import { logSaltOf } from "../../../base/model/repair-commands.ts";
 import { partsOfName, type Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -378,7 +379,7 @@ export class GroupMembers {
 
   /** This node has become the leader: takes over the stored groups. */
   #begin(): void {
-    this.#coordinator.begin(this.#replica.raft.term);
+    this.#coordinator.begin(this.#replica.raft.term, logSaltOf(this.#replica));
     for (const loaded of this.#store.load()) {
       if (loaded.kind === GROUP_KIND.http) this.#coordinator.restore(loaded, this.#nowMs);
       else this.#kafka.restore(loaded, this.#nowMs);

@@ -16,7 +16,7 @@ import {
 } from "../../../base/model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
-import { leaseText } from "./lease-id.ts";
+import { leaseText, tagAt } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 
 /** A job that the entry stores. A lease gets its times when the entry is written. */
@@ -113,7 +113,7 @@ export class LeaseEntry {
     const { batcher, writes } = this.#replica;
     const changes = this.#changes;
     batcher.open(this.#bytes);
-    const tag = writes.openIndex % 2 ** 32;
+    const tag = tagAt(this.#replica, writes.openIndex);
     const leases: LeasedMessage[] = [];
     for (const { job, how } of this.#settled) changes.settle(queue, job, how);
     for (const { job, isNew, isLeased } of this.#jobs) {

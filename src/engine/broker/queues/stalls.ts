@@ -8,6 +8,7 @@ import type { Queue, Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { JobSearch } from "./job-search.ts";
+import { tagAt } from "./lease-id.ts";
 import { isKeyPaused, pausedHashesOf } from "./pauses.ts";
 import type { JobCounts, QueueCounts } from "./queue-counts.ts";
 import { keyHashOf } from "./unread-record.ts";
@@ -72,7 +73,8 @@ export class Stalls {
   /** Notes how far the log is. A lease names the index of its entry, so the marks tell its age, also to a new leader. */
   mark(): void {
     if (this.#nowMs - (this.#marks.at(-1)?.atMs ?? -Infinity) < this.#tuning.stallMarkMs) return;
-    this.#marks.push({ tag: this.#deps.replica.appliedIndex % 2 ** 32, atMs: this.#nowMs });
+    const { replica } = this.#deps;
+    this.#marks.push({ tag: tagAt(replica, replica.appliedIndex), atMs: this.#nowMs });
     if (this.#marks.length > this.#tuning.stallMarksMax) this.#marks.shift();
   }
 

@@ -10,9 +10,9 @@ import { seeds } from "../../../support/seeded.ts";
 
 const SESSION_MS = 100;
 
-function begun(term = 1, lastTopicId = 0) {
+function begun(term = 1) {
   const coordinator = new Coordinator(() => undefined);
-  coordinator.begin(term, { atMs: 0, lastTopicId });
+  coordinator.begin(term, 0);
   const join = (member: string, nowMs = 0) =>
     coordinator.join({ topicId: 1, group: "g", member, sessionMs: SESSION_MS }, nowMs);
   const ask = (member: string, partitions: number, nowMs = 0) =>

@@ -35,7 +35,6 @@ import {
   RECORD_BYTES_DEFAULT,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
-  TOPIC_PARTITIONS_DEFAULT,
   WRITE_TIMEOUT_MS_MAX,
 } from "./limits.ts";
 import { OIDC_FIELDS } from "./oidc.ts";
@@ -74,10 +73,10 @@ export const ConfigSchema = v.object({
     { range: "a table or JSON object of listeners by name" },
   ) as Field<string | undefined>,
   RF_KAFKA_PARTITIONS: wholeNumber(
-    TOPIC_PARTITIONS_DEFAULT,
+    1,
     1,
     PARTITIONS_PER_TOPIC_MAX,
-    "Partitions of a topic that a Kafka client creates without naming a number, for example by producing to it.",
+    "Partitions of a topic that a Kafka client creates without naming a number, for example by producing to it. The default is that of Kafka's `num.partitions`.",
   ),
   RF_KAFKA_COMPRESSION: oneOf(
     "uncompressed",
@@ -265,7 +264,7 @@ export const ConfigSchema = v.object({
   ),
   RF_AUTO_CREATE_TOPICS: onOff(
     true,
-    "`1`: producing to a topic that does not exist creates it with 8 partitions, unless the request is invalid for another reason. Setting a retention rule for such a topic creates it, too. `0`: the node refuses both with `topic_not_found`.",
+    "`1`: producing to a topic that does not exist creates it with 8 partitions, or through Kafka's port with RF_KAFKA_PARTITIONS, unless the request is invalid for another reason. Setting a retention rule for such a topic creates it, too. `0`: the node refuses both with `topic_not_found`.",
   ),
   RF_TLS_CERT: optionalPath("Certificate chain for HTTPS, PEM. Needs RF_TLS_KEY."),
   RF_TLS_KEY: optionalPath(

@@ -8,6 +8,7 @@ export { openDisk, probeDisk } from "./detect.ts";
 export { findDuckDb } from "./duckdb-library.ts";
 export { loadCrc32c } from "./ffi-crc32c.ts";
 export { landlockVersion } from "./ffi-landlock.ts";
+export { outputState } from "./ffi-pipe.ts";
 export { attempt } from "./file-errors.ts";
 export { LOCK_NAME, NodeFiles, volumeBytes, writeFully } from "./files.ts";
 export { Listener } from "./listener.ts";

@@ -2,7 +2,7 @@
 // another origin.
 
 const EXPOSED =
-  "ayder-covers, ayder-log-id, ayder-repairs-damage, ayder-skipped, ayder-warning, location, retry-after";
+  "ayder-covers, ayder-log-id, ayder-repairs-damage, ayder-skipped, ayder-topic-id, ayder-warning, location, retry-after";
 /** Seconds for which a browser caches the result of a CORS preflight request. */
 const REMEMBERED_S = 600;
 

@@ -84,6 +84,8 @@ export class Connection {
   readonly promptly: Pick<Call, "attemptsMax" | "timeoutMs">;
   /** The node that was asked last. */
   #url: URL;
+  /** The headers of the last reply to a consume request. */
+  pageHeaders = new Headers();
 
   constructor({ urls, token, ca }: Access) {
     this.#url = urls[0];
@@ -91,9 +93,12 @@ export class Connection {
     this.ayder = new Ayder({
       nodes: urls.map(String),
       token,
-      fetch: (address, init) => {
-        this.#url = new URL(address);
-        return fetch(address, { ...init, ...transportOf(this.#url, ca) });
+      fetch: async (address, init) => {
+        const url = new URL(address);
+        this.#url = url;
+        const reply = await fetch(address, { ...init, ...transportOf(url, ca) });
+        if (url.pathname.includes("/broker/consume/")) this.pageHeaders = reply.headers;
+        return reply;
       },
     });
   }

@@ -1,6 +1,7 @@
 // Terminal output that is left out when the output is a pipe or a file: colours, progress bars, the updated progress line.
 
 import { writeSync } from "node:fs";
+import { outputState } from "../../adapters/io/mod.ts";
 import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { EXIT_CODES } from "../../base/lib/fatal.ts";
 import { escaped, escapedLines } from "./escape.ts";
@@ -74,6 +75,26 @@ export function emit(content: string | Uint8Array): void {
       // Standard output is non-blocking and its reader is slow: wait, then retry.
       Bun.sleepSync(1);
     }
+  }
+}
+
+const READ_PAUSE_MS_MAX = 50;
+const READ_NOTE_MS = 5000;
+
+/**
+ * Waits until the reader of standard output has taken all that was written. Returns false if it has gone before that.
+ * @param onLong Called once if the wait takes several seconds.
+ */
+export async function outputTaken(onLong: () => void): Promise<boolean> {
+  let noteMs = performance.now() + READ_NOTE_MS;
+  for (let pauseMs = 1; ; pauseMs = Math.min(READ_PAUSE_MS_MAX, pauseMs * 1.5)) {
+    const state = outputState(1);
+    if (state !== "unread") return state === "taken";
+    if (performance.now() >= noteMs) {
+      noteMs = Number.POSITIVE_INFINITY;
+      onLong();
+    }
+    await Bun.sleep(pauseMs);
   }
 }
 

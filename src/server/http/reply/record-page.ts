@@ -12,7 +12,7 @@ import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 import { bufferedReply } from "./buffered-reply.ts";
 import { type Encoding, RecordWriter } from "./record-writer.ts";
-import { bytesReply, withLogId } from "./replies.ts";
+import { bytesReply, withOrigin } from "./replies.ts";
 import { reuseMemory } from "./reply-buffers.ts";
 
 const BEGINNING = '{"messages":[';
@@ -40,7 +40,7 @@ export function replyWithPage(
     records: limit ?? limits.CONSUME_RECORDS_DEFAULT,
     bytes: maxBytes ?? limits.CONSUME_BYTES_DEFAULT,
   };
-  const json = new JsonPage(services, scope, parts, encoding, only === "keys", endOf);
+  const json = new JsonPage(services, scope, { topic, parts }, encoding, only === "keys", endOf);
   return new FairPage(services, topic, parts, max, json).read();
 }
 
@@ -48,6 +48,7 @@ export function replyWithPage(
 class JsonPage implements PageVisitor<Outcome> {
   readonly #services: HttpServices;
   readonly #scope: Scope;
+  readonly #topicId: number;
   readonly #parts: readonly PagePart[];
   readonly #endOf: () => string;
   readonly #isKeysOnly: boolean;
@@ -60,13 +61,14 @@ class JsonPage implements PageVisitor<Outcome> {
   constructor(
     services: HttpServices,
     scope: Scope,
-    parts: readonly PagePart[],
+    { topic, parts }: Pick<Fetched, "topic" | "parts">,
     encoding: Encoding,
     isKeysOnly: boolean,
     endOf: () => string,
   ) {
     this.#services = services;
     this.#scope = scope;
+    this.#topicId = topic.id;
     this.#parts = parts;
     this.#endOf = endOf;
     this.#isKeysOnly = isKeysOnly;
@@ -124,7 +126,7 @@ class JsonPage implements PageVisitor<Outcome> {
             reuseMemory,
           );
     out.end();
-    if (reply.ok) withLogId(reply.value, services.broker.logId);
+    if (reply.ok) withOrigin(reply.value, services.broker.logId, this.#topicId);
     return reply;
   }
 }

@@ -9,11 +9,12 @@ import type { Transaction, TransactionOutcome } from "../../../base/model/transa
 export const JSON_HEADERS = { headers: new Headers({ "content-type": "application/json" }) };
 
 /**
- * Adds the id of the log to a reply with offsets. A client that stores offsets can then detect that the log was replaced by a
- * restored backup.
+ * Adds the ids of the log and of the topic to a reply with offsets. A client that stores offsets can then detect a restore,
+ * and a new topic of the same name.
  */
-export function withLogId(response: Response, logId: string): Response {
+export function withOrigin(response: Response, logId: string, topicId: number): Response {
   response.headers.set("ayder-log-id", logId);
+  response.headers.set("ayder-topic-id", `${topicId}`);
   return response;
 }
 

@@ -5,7 +5,8 @@ import type { WireMessage } from "../../../client/mod.ts";
 import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import { DECODE_PATH, type DecodedMessage, Decoding, type PartName } from "../decoding.ts";
 import type { Given } from "../parse.ts";
-import { inOneWrite, type Output, printBytes } from "../terminal.ts";
+import { inOneWrite, type Output, outputTaken, printBytes } from "../terminal.ts";
+import { NO_GROUP, TopicOrigin } from "../topic-origin.ts";
 import { followBatches } from "./events.ts";
 import { noteMissingTopic } from "./lookups.ts";
 import { checkSince, type Plan, queryOf, type Session, sendForJson } from "./plan.ts";
@@ -21,8 +22,6 @@ interface Shown extends Omit<Wire.Message, PartName> {
 }
 
 const PAGE_RECORDS = 1000;
-/** The consumer group that `ayder consume` uses when none is given. No offset is committed, so the node never creates the group. */
-const NO_GROUP = "ayder.consume";
 
 /** Prints one record. With `raw`, prints only the bytes of its value. */
 function printMessage(
@@ -155,14 +154,20 @@ export function consume({ values, words: [topic = "", group] }: Given<"consume">
   });
   const first = since === undefined ? { offset: group === undefined ? "0" : undefined } : { since };
   const readAll = async (session: Session, { print }: Printer): Promise<void> => {
+    const origin = new TopicOrigin(session.connection, topic);
     const next = new Map<string, number>();
     let start: Readonly<Record<string, string | undefined>> = first;
     let hasRecords = false;
     for (let left = limit; left > 0; ) {
-      const page = await sendForJson<Page>(session, requestOf(left, start));
+      const page = await origin.page(sendForJson<Page>(session, requestOf(left, start)));
       const { next_offsets: moved = { [`${partition}`]: page.next_offset ?? 0 } } = page;
       await print(page.messages);
-      if (group !== undefined) await commit(session, topic, group, moved);
+      if (group !== undefined) {
+        const note = `Waiting for the reader of the output: the group ${group} commits only what has been read`;
+        if (!(await outputTaken(() => session.output.complain(note)))) return;
+        await origin.confirm((path) => sendForJson(session, { act, path }));
+        await commit(session, topic, group, moved);
+      }
       for (const [at, offset] of Object.entries(moved)) next.set(at, offset);
       start =
         partition === undefined

@@ -200,7 +200,7 @@ export const CLIENT_COMMANDS = {
   consume: {
     summary: "Print the records of a topic, and end after the last one.",
     details:
-      "With a group, the command starts after the records that the group has committed, and commits what it has printed.",
+      "With a group, the command starts after the records that the group has committed, and commits each page of up to 1,000 records that it has printed. Into a pipe on Linux, it first waits until the reader has taken the whole page, so a reader that ends early leaves that page to the next run. It stops with check_failed if the topic is deleted or the log is restored meanwhile.",
     arguments: [TOPIC, { name: "group", summary: "The consumer group.", isOptional: true }],
     options: {
       limit: {

@@ -31,6 +31,7 @@ export {
   explainDenial,
   type Listing,
   type ListOptions,
+  listAll,
   type Zstd,
 } from "./port.ts";
 export { BucketService } from "./service.ts";

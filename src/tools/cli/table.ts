@@ -175,7 +175,7 @@ export const COMMANDS = {
     summary:
       "Write a topic as Parquet files, or print the records of a data directory as JSON lines.",
     details:
-      "With the address of a node, a consumer group writes the records that it has not exported yet; run one export for each group (examples: ayder docs import). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing; or no node has a leader, and the newest records may be missing.",
+      "With the address of a node, the command writes the records that the destination has not got yet; run one export at a time for each destination (examples: ayder docs import). With --data, the command prints every record whose checksum is valid, even if no node can start on the directory, and changes nothing. In the data directory of a cluster member, the last records may include some that were never committed. Exit status 3: some parts are damaged, and their records are missing; or no node has a leader, and the newest records may be missing.",
     arguments: [
       {
         name: "url",
@@ -196,7 +196,8 @@ export const COMMANDS = {
         completes: "directory",
       },
       group: {
-        summary: "The consumer group that remembers what is exported.",
+        summary:
+          "The consumer group that shows the lag of the export, unless it already has the commits of another reader. A destination of 0.10.0 or earlier takes its position from this group, once.",
         value: "GROUP",
         fallback: "export",
         yieldsTo: "data",

@@ -15,11 +15,14 @@ afterAll(async () => {
 const ayder = new Ayder({ nodes: [node.url], silenceMs: 30_000 });
 const LOST = { code: "offset_out_of_range", status: 410 };
 
-/** Creates a topic in which the group `g` has committed offset 0, retention has deleted the offsets up to 2, and 3 is left. */
-async function overtaken(topic: string, isEmpty = false): Promise<void> {
+/** Creates a topic in which the group `g` has committed offset 0, also as an export to `to`, retention has deleted the offsets up to 2, and 3 is left. */
+async function overtaken(topic: string, isEmpty = false, to?: string): Promise<void> {
   const post = (path: string, body: object) => ayder.cluster.json({ path, body });
   await ayder.topics.create(topic, { partitions: 1 });
-  for (const value of [0, 1, 2]) await ayder.produce(topic, value);
+  await ayder.produce(topic, 0);
+  if (to !== undefined)
+    await runCommand(["export", node.url, "--topic", topic, "--group", "g", "--to", to]);
+  for (const value of [1, 2]) await ayder.produce(topic, value);
   await post("/broker/commit", { topic, group: "g", partition: 0, offset: 0 });
   await post("/broker/retention", { topic, ttl_ms: 1 });
   await waitUntil(
@@ -59,11 +62,12 @@ test.each([
   ["consume", { offset: 3 }],
   ["export", { records: 1, passed_over: 2 }],
 ])("ayder %s fails and commits nothing, or goes on with --skip-deleted", async (verb, result) => {
-  await overtaken(verb);
+  const to = testDirectory();
+  await overtaken(verb, false, verb === "export" ? to : undefined);
   const words =
     verb === "consume"
       ? [verb, verb, "g", "--url", node.url]
-      : [verb, node.url, "--topic", verb, "--group", "g", "--to", testDirectory(), "--json"];
+      : [verb, node.url, "--topic", verb, "--group", "g", "--to", to, "--json"];
 
   const failed = await runCommand(words);
 
@@ -74,9 +78,10 @@ test.each([
   expect([skipping.code, JSON.parse(skipping.out)]).toMatchObject([0, result]);
 });
 
-test("an export that skips a loss moves its group, also if no record is left", async () => {
-  await overtaken("emptied", true);
-  const words = ["export", node.url, "--topic", "emptied", "--group", "g", "--to", testDirectory()];
+test("an export that skips a loss moves its position, also if no record is left", async () => {
+  const to = testDirectory();
+  await overtaken("emptied", true, to);
+  const words = ["export", node.url, "--topic", "emptied", "--group", "g", "--to", to];
 
   const codes = [];
   for (const more of [[], ["--skip-deleted"], []])

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { Connection } from "../../../src/tools/cli/connection.ts";
 import { type Partition, TopicReader } from "../../../src/tools/cli/parquet/reader.ts";
+import { TopicOrigin } from "../../../src/tools/cli/topic-origin.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { entriesWithRecords } from "../../support/process/data-directory.ts";
 import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
@@ -38,7 +39,7 @@ test.each([2, 200])(
     await createTopic(node.url, "t", partitions);
     let consumes = 0;
     using relay = startRelay(node.url, (path): undefined => {
-      if (path.startsWith("/broker/consume/")) consumes += 1;
+      if (path.includes("limit=1000")) consumes += 1;
     });
     for (const records of [3, 2, 0]) {
       if (records > 0) await fill(node.url, partitions, records);
@@ -51,12 +52,11 @@ test.each([2, 200])(
   300_000,
 );
 
-test("short pages end no file, and outdated positions name none", async () => {
+test("short pages end no file", async () => {
   await using node = await startNode({ dataDir: testDirectory() });
   const to = testDirectory();
   await createTopic(node.url, "t", 3);
   using relay = startRelay(node.url, (path) => {
-    if (path.startsWith("/broker/groups/")) return Response.json({ groups: [], next_after: null });
     if (path.includes("limit=1000")) return call(node.url, path.replace("limit=1000", "limit=2"));
     return undefined;
   });
@@ -77,17 +77,19 @@ test.each([
     await createTopic(node.url, "t", 5);
     await fill(node.url, 5, 1500);
     const access = { urls: [new URL(node.url)] as const, token: "dev", ca: undefined };
-    const ask = new Connection(access).asking("read");
+    const connection = new Connection(access);
+    const ask = connection.asking("read");
     const details = (await ask("/broker/topics/t"))["partition_details"] as readonly Partition[];
     const stored: number[][] = [];
     let alone = 0;
     const reader = new TopicReader({
       ask: (path) => {
-        if (path.startsWith("/broker/consume/t/g/")) alone += 1;
+        if (path.startsWith("/broker/consume/t/ayder.consume/")) alone += 1;
         return ask(path);
       },
       topic: "t",
-      group: "g",
+      origin: new TopicOrigin(connection, "t"),
+      consistency: "linearizable",
       decoding: undefined,
       sharedBytesMax: 600_000,
       store: async ({ bounds, position, nextOffset, file }) => {
@@ -95,7 +97,10 @@ test.each([
       },
     });
 
-    await reader.readAll(details.map((one) => ({ ...one, next_offset: estimate })));
+    await reader.readAll(
+      details.map((one) => ({ ...one, next_offset: estimate })),
+      [],
+    );
 
     expect(stored.sort()).toEqual([0, 1, 2, 3, 4].map((partition) => [partition, 0, 1500, 1500]));
     expect(alone).toBeGreaterThan(0);

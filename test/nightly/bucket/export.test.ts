@@ -32,6 +32,13 @@ const post = (url: string, path: string, body: object) =>
   call(url, path, { method: "POST", body: JSON.stringify(body) });
 const argsOf = (url: string, to: string) => ["export", url, "--topic", "t", "--to", to, "--json"];
 
+/** Replaces the position of partition 0. */
+function setPosition(to: string, digits: string | undefined): void {
+  for (const name of readdirSync(`${to}/partition=0`))
+    if (name.startsWith(".next-")) rmSync(`${to}/partition=0/${name}`);
+  if (digits !== undefined) writeFileSync(`${to}/partition=0/.next-${digits}`, "");
+}
+
 test("every record is exported once, over several files and runs", async () => {
   await using node = await startNode({ dataDir: testDirectory() });
   const to = `${testDirectory()}/out`;
@@ -48,18 +55,17 @@ test("every record is exported once, over several files and runs", async () => {
   expect(await totals(to)).toEqual(expected(140_000));
   expect(JSON.parse((await run()).out).records).toBe(0);
 
-  // As after a crash between a file and its commit.
+  // As after a crash between a file and its mark.
   const last = readdirSync(`${to}/partition=0`).sort().at(-1) ?? "";
-  const reset = (offset: number) =>
-    post(node.url, "/broker/groups/t/export/reset", { to: { offset }, partition: 0 });
-  await reset(Number.parseInt(last, 10));
+  setPosition(to, last.slice(0, 16));
   await fill(node.url, 140_000, 141_000);
   expect((await run()).code).toBe(0);
   expect(await totals(to)).toEqual(expected(141_000));
 
-  const other = await run("--group", "other");
-  expect(other.code).toBe(64);
-  expect(other.err).toContain(`partition=0/${last} is ahead of the group other`);
+  setPosition(to, "0".repeat(16));
+  const behind = await run();
+  expect(behind.code).toBe(64);
+  expect(behind.err).toContain(`partition=0/${last} is ahead of the folder's marks`);
   expect(await totals(to)).toEqual(expected(141_000));
 }, 300_000);
 
@@ -70,8 +76,9 @@ test("a file is not replaced once the topic has lost some of its records", async
   await fill(node.url, 0, 500);
   expect((await runCommand(argsOf(node.url, to))).code).toBe(0);
   await post(node.url, "/broker/delete-before", { topic: "t", partition: 0, before_offset: 100 });
+  setPosition(to, undefined);
 
-  const { code, err } = await runCommand([...argsOf(node.url, to), "--group", "other"]);
+  const { code, err } = await runCommand(argsOf(node.url, to));
 
   expect(await totals(to)).toEqual(expected(500));
   expect([code, err]).toEqual([64, expect.stringContaining("that the topic has deleted")]);
@@ -134,6 +141,7 @@ test("marks are empty, and a destination of version 0.3.0 keeps its column types
   await runCommand(argsOf(node.url, to));
   expect(await typesOf(0)).toEqual([["TIMESTAMP WITH TIME ZONE", "VARCHAR"]]);
   const [version = "", owner = ""] = readdirSync(`${to}/partition=0`)
+    .filter((name) => /^\.(columns|topic)-/.test(name))
     .sort()
     .map((name) => `${to}/partition=0/${name}`);
   expect([statSync(version).size, statSync(owner).size]).toEqual([0, 0]);

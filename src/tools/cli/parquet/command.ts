@@ -1,6 +1,7 @@
-// `ayder export <url>`: a consumer that writes a topic as Parquet files. A file is named after the group's position at which it
-// begins, and the group is committed after it, so a run after a crash replaces the file instead of repeating its records.
+// `ayder export <url>`: writes a topic as Parquet files. A file is named after its folder's position, and the mark of the
+// position moves after it, so a run after a crash replaces the file instead of repeating its records.
 
+import { assert } from "../../../base/lib/assert.ts";
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
 import { DURATION_RULE, durationMs } from "../../../base/lib/text/duration.ts";
 import type * as Wire from "../../../server/http/schemas/reply-types.ts";
@@ -12,25 +13,11 @@ import { readAuthorities } from "../node-client.ts";
 import { type Given, nodesIn } from "../parse.ts";
 import type { Output } from "../terminal.ts";
 import { tokenOf } from "../token.ts";
+import { TopicOrigin } from "../topic-origin.ts";
 import { type Destination, destinationOf } from "./destination.ts";
-import { COLUMNS, type ColumnTypes } from "./file.ts";
-import { adoptOldFolder, OLD_COLUMNS } from "./legacy.ts";
+import { DECODED, type Folders, LOCAL, openFolders } from "./folders.ts";
+import type { Folder } from "./marks.ts";
 import { type Draft, TopicReader } from "./reader.ts";
-
-const NAME = /^\d{16}\.parquet$/;
-const nameOf = (position: number): string => `${String(position).padStart(16, "0")}.parquet`;
-/** A file with this name and the id of a topic says whose records a folder has. */
-const OWNER = ".topic-";
-/** The end of the owner's name in a decoded export. Versions that cannot decode take it for another topic, and so refuse the folder. */
-const DECODED = ".decoded";
-/** The end of the owner's name in an export without a leader. No group knows its files, so no export may continue them. */
-const LOCAL = ".local";
-/** A folder with an owner and without this file has `OLD_COLUMNS`. */
-const VERSION_2 = ".columns-2";
-/** The content of these marks. Most query engines pass over a name with a leading dot, but polars only over an empty file. */
-const MARK = new Uint8Array(0);
-
-const folderOf = (partition: number): string => `partition=${partition}`;
 
 /** What one pass over the partitions has done. */
 interface Progress {
@@ -62,7 +49,7 @@ export async function exportParquet(
     token: tokenOf(values),
     ca: readAuthorities(values.ca),
   });
-  // Following needs commits, and decoding needs the newest schemas, so both wait for a leader.
+  // Following needs the newest records, and decoding needs the newest schemas, so both wait for a leader.
   const isLocal = access.isStale && !values.follow && !values.decode;
   const connection = new Connection(isLocal ? { ...access, urls: [access.urls[0]] } : access);
   if (isLocal)
@@ -105,18 +92,12 @@ class Export {
   readonly #topic: string;
   readonly #group: string;
   readonly #decoding: Decoding | undefined;
-  /** Whether it writes all that one node has into an empty destination, without the group. */
+  /** Whether it writes all that one node has into an empty destination, which gets no position. */
   readonly #isLocal: boolean;
-  /** The number of folders that this run has marked as decoded. */
-  #marked = 0;
-  /** By partition: the position after the last file of this run. */
-  readonly #positions = new Map<number, number>();
-  /** The id of the topic at the start of this run. A topic that is deleted and created again has another. */
-  #topicId: number | undefined;
-  /** A destination keeps its column types, because readers refuse a mixture. */
-  #columns: ColumnTypes | undefined;
-  /** By partition: the offset up to which this run has reported deleted records. */
-  readonly #reported = new Map<number, number>();
+  readonly #origin: TopicOrigin;
+  #folders: Folders | undefined;
+  /** The folders in which this run has found no file ahead of the position. */
+  readonly #checked = new Set<Folder>();
 
   constructor(
     connection: Connection,
@@ -132,189 +113,108 @@ class Export {
     this.#group = group;
     this.#decoding = decoding;
     this.#isLocal = isLocal;
+    this.#origin = new TopicOrigin(connection, topic);
+  }
+
+  get #consistency(): "local" | "linearizable" {
+    // The ends that a node behind its leader shows would end the export early.
+    return this.#isLocal ? "local" : "linearizable";
   }
 
   /** Exports at least the records that the topic has now. */
   async catchUp(output: Output, skipsDeleted: boolean): Promise<Progress> {
-    const partitions = await this.#lookUp();
-    if (this.#isLocal) await this.#checkEmpty(partitions.length);
-    if (this.#decoding === undefined) this.#columns ??= await this.#findColumns(partitions.length);
-    else {
-      // Without a readable registry, the destination stays as it is.
-      await this.#decoding.decode([]);
-      await this.#markDecoded(partitions.length);
-    }
+    const { topic_id: topicId, partition_details: partitions } = await this.#lookUp();
+    // Without a readable registry, the destination stays as it is.
+    await this.#decoding?.decode([]);
     const done = { records: 0, files: 0, passedOver: 0 };
-    const reader = new TopicReader({
+    const reader: TopicReader = new TopicReader({
       ask: this.#connection.asking(`export ${this.#topic}`),
       topic: this.#topic,
-      group: this.#group,
+      origin: this.#origin,
+      consistency: this.#consistency,
       decoding: this.#decoding,
       skipsDeleted,
       store: async (draft) => {
-        const { records, passedOver } = await this.#writeFile(draft);
+        const { partition } = draft.bounds;
+        const passedOver = await this.#store(folders, draft, skipsDeleted ? undefined : reader);
         if (passedOver > 0)
           output.complain(
-            `Passed over ${passedOver} offsets of partition ${draft.bounds.partition}: the topic deleted them before the export read them`,
+            `Passed over ${passedOver} offsets of partition ${partition}: the topic deleted them before the export read them`,
           );
         done.passedOver += passedOver;
-        done.records += records;
-        if (records > 0) done.files += 1;
+        done.records += draft.file.records;
+        if (draft.file.records > 0) done.files += 1;
       },
     });
-    await (this.#isLocal ? reader.readLocal(partitions) : reader.readAll(partitions));
+    if (this.#folders?.all.length !== partitions.length) {
+      await this.#confirm();
+      this.#folders = await openFolders(this.#destination, {
+        logId: this.#origin.logId ?? "",
+        topicId,
+        partitions: partitions.length,
+        kind: this.#isLocal ? LOCAL : this.#decoding === undefined ? "" : DECODED,
+        group: this.#group,
+        reader,
+      });
+    }
+    const folders = this.#folders;
+    const positions = folders.all.map(({ position }) => position?.next ?? 0);
+    await reader.readAll(partitions, positions);
     return done;
   }
 
-  /** The name of the mark that ties a folder to this topic and to this kind of export. */
-  get #owner(): string {
-    const kind = this.#isLocal ? LOCAL : this.#decoding === undefined ? "" : DECODED;
-    return `${OWNER}${this.#topicId}${kind}`;
-  }
-
-  /** A node without a leader may be behind the files of an earlier run, and would replace one with a shorter one. */
-  async #checkEmpty(partitions: number): Promise<void> {
-    for (let partition = 0; partition < partitions; partition++) {
-      const names = await this.#destination.namesAfter(folderOf(partition), OWNER);
-      if (names.length > 0)
-        throw new FatalError(
-          "node_unavailable",
-          `${folderOf(partition)} has files, which cannot be continued without a leader. Wait for one, or use an empty destination`,
-        );
-    }
-  }
-
-  /** Marks the folders of empty partitions too, so that no export without decoding begins there. */
-  async #markDecoded(partitions: number): Promise<void> {
-    const unmarked: string[] = [];
-    for (let partition = this.#marked; partition < partitions; partition++) {
-      const folder = folderOf(partition);
-      const names = await this.#destination.namesAfter(folder, OWNER);
-      if (!this.#isOwned(folder, names)) unmarked.push(folder);
-    }
-    for (const folder of unmarked) await this.#destination.write(folder, this.#owner, MARK);
-    this.#marked = partitions;
-  }
-
-  /** Whether a folder with these files has this export's mark. Throws if it belongs to another export. */
-  #isOwned(folder: string, names: readonly string[]): boolean {
-    this.#checkKind(folder, names);
-    const owner = names.find((name) => name.startsWith(OWNER));
-    if (owner === undefined || owner === this.#owner) return owner !== undefined;
-    throw new FatalError(
-      "invalid_arguments",
-      `${folder} has the files of another topic, or of a deleted one with this name. Use an empty destination`,
+  /** Throws if the topic's name now belongs to another topic. */
+  async #lookUp(): Promise<Wire.Topic> {
+    const shown = await this.#connection.asking(`export ${this.#topic}`)<Wire.Topic>(
+      `/broker/topics/${encodeURIComponent(this.#topic)}?consistency=${this.#consistency}`,
     );
+    this.#origin.checkTopic(shown.topic_id);
+    return shown;
   }
 
-  /** Refuses a folder that was begun the other way, because readers refuse a mixture of columns. */
-  #checkKind(folder: string, names: readonly string[]): void {
-    const owners = names.filter((name) => name.startsWith(OWNER));
-    if (owners.length === 0 && !names.some((name) => NAME.test(name))) return;
-    if (!this.#isLocal && owners.some((name) => name.endsWith(LOCAL)))
-      throw new FatalError(
-        "invalid_arguments",
-        `${folder} was written without a leader, and cannot be continued. Use an empty destination`,
-      );
-    const isDecoded = owners.some((name) => name.endsWith(DECODED));
-    if (isDecoded !== (this.#decoding !== undefined))
-      throw new FatalError(
-        "invalid_arguments",
-        `${folder} was begun ${isDecoded ? "with" : "without"} --decode. Continue it that way, or use an empty destination and another --group`,
-      );
-  }
-
-  /** Returns the column types that the destination has, or gets. */
-  async #findColumns(partitions: number): Promise<ColumnTypes> {
-    const own = this.#owner;
-    let columns = COLUMNS;
-    for (let partition = 0; partition < partitions; partition++) {
-      const names = await this.#destination.namesAfter(folderOf(partition), VERSION_2.slice(0, -1));
-      this.#checkKind(folderOf(partition), names);
-      if (names.includes(VERSION_2)) break;
-      if (!names.includes(own)) continue;
-      columns = OLD_COLUMNS;
-      await adoptOldFolder(this.#destination, folderOf(partition), own);
-    }
-    return columns;
-  }
-
-  /** Returns the partitions of the topic. Throws if its name now belongs to another topic. */
-  async #lookUp(): Promise<readonly Wire.Partition[]> {
+  #confirm(): Promise<void> {
     const ask = this.#connection.asking(`export ${this.#topic}`);
-    // The ends that a node behind its leader shows would end the export early.
-    const query = `consistency=${this.#isLocal ? "local" : "linearizable"}`;
-    const shown = await ask<Wire.Topic>(
-      `/broker/topics/${encodeURIComponent(this.#topic)}?${query}`,
-    );
-    this.#topicId ??= shown.topic_id;
-    if (shown.topic_id !== this.#topicId)
-      throw new FatalError(
-        "check_failed",
-        `The topic ${this.#topic} was deleted during the export`,
-      );
-    return shown.partition_details;
+    return this.#origin.confirm(ask, `&consistency=${this.#consistency}`);
   }
 
-  /** Writes and commits the next file of a partition. */
-  async #writeFile({
-    bounds,
-    file,
-    position,
-    nextOffset,
-  }: Draft): Promise<Omit<Progress, "files">> {
+  /**
+   * Writes the next file of a partition, and moves its position. Returns the number of offsets that were deleted before it.
+   * @param strict Set if such a loss stops the export.
+   */
+  async #store(
+    { all, columns, hasGroup }: Folders,
+    { bounds, file, position, nextOffset }: Draft,
+    strict: TopicReader | undefined,
+  ): Promise<number> {
     const { partition } = bounds;
     const { records } = file;
+    const folder = all[partition];
+    assert(folder !== undefined, "Each partition must have a folder");
+    const known = folder.position;
     const { start_offset: startOffset } =
-      (records > 0 && (await this.#lookUp())[partition]) || bounds;
+      (records > 0 && (await this.#lookUp()).partition_details[partition]) || bounds;
     // Gaps at or after the start offset are those of compaction and transactions.
-    const from = Math.max(position, this.#reported.get(partition) ?? 0);
-    const end = Math.max(from, records > 0 ? Math.min(startOffset, nextOffset) : startOffset);
-    const passedOver = end - from - (file.recordsBelow(end) - file.recordsBelow(from));
-    this.#reported.set(partition, end);
-    if (records === 0) {
-      // The group moves past its loss, which would otherwise stop the next export.
-      if (position > 0 && passedOver > 0) await this.#commit(partition, end);
-      return { records, passedOver };
+    const end = Math.max(position, records > 0 ? Math.min(startOffset, nextOffset) : startOffset);
+    const passedOver = end - position - file.recordsBelow(end);
+    if (passedOver > 0 && known?.next === 0) await strict?.checkWhole(partition);
+    if (records > 0) {
+      if (!this.#checked.has(folder)) await folder.checkFree(position, startOffset);
+      this.#checked.add(folder);
+      await folder.write(position, file.encode(columns));
     }
-    const folder = folderOf(partition);
-    if (this.#positions.get(partition) !== position)
-      await this.#check(folder, position, startOffset);
-    await this.#destination.write(folder, nameOf(position), file.encode(this.#columns ?? COLUMNS));
-    await this.#commit(partition, nextOffset);
-    this.#positions.set(partition, nextOffset);
-    return { records, passedOver };
+    const next = records > 0 ? nextOffset : end;
+    if (this.#isLocal || next === known?.next) return passedOver;
+    await folder.moveTo({ next, last: file.last ?? known?.last });
+    if (hasGroup && (records > 0 || position > 0)) await this.#commit(partition, next);
+    return passedOver;
   }
 
   async #commit(partition: number, nextOffset: number): Promise<void> {
-    if (this.#isLocal) return;
-    // A commit names the topic, and would make the group skip the records of a new one.
-    await this.#lookUp();
+    await this.#confirm();
     await this.#connection.asking(`commit the group ${this.#group}`)("/broker/commit", {
       topic: this.#topic,
       group: this.#group,
       offsets: { [partition]: nextOffset - 1 },
     });
-  }
-
-  /** Refuses to write among files that are ahead of the group, or of another topic: their records would be there twice, or be replaced. */
-  async #check(folder: string, position: number, startOffset: number): Promise<void> {
-    const next = nameOf(position);
-    const names = await this.#destination.namesAfter(folder, next.slice(0, -1));
-    const ahead = names.find((name) => NAME.test(name) && name !== next);
-    if (ahead !== undefined)
-      throw new FatalError(
-        "invalid_arguments",
-        `${folder}/${ahead} is ahead of the group ${this.#group}, so another group or topic has written it. Use an empty destination`,
-      );
-    if (!this.#isOwned(folder, await this.#destination.namesAfter(folder, OWNER))) {
-      if (this.#columns === COLUMNS) await this.#destination.write(folder, VERSION_2, MARK);
-      await this.#destination.write(folder, this.#owner, MARK);
-    }
-    if (names.includes(next) && startOffset > position)
-      throw new FatalError(
-        "invalid_arguments",
-        `${folder}/${next} may have records that the topic has deleted, so it is not replaced. Move it away, or reset the group ${this.#group} to the offset after its last record`,
-      );
   }
 }

@@ -1,10 +1,19 @@
 // Where an export puts its files: a directory, or a folder of a bucket.
 
-import { closeSync, mkdirSync, openSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { attempt, platform } from "../../../adapters/io/mod.ts";
 import { openBucket } from "../../../adapters/s3/mod.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
+import { listAll } from "../../../engine/bucket/mod.ts";
 
 /** A place for the files of an export. Names sort by offset. */
 export interface Destination {
@@ -12,6 +21,9 @@ export interface Destination {
   write(folder: string, name: string, bytes: Uint8Array): Promise<void>;
   /** The names of some files of a folder that sort after `name`; empty if there are none. */
   namesAfter(folder: string, name: string): Promise<readonly string[]>;
+  /** All names in a folder that begin with a dot. */
+  marks(folder: string): Promise<readonly string[]>;
+  remove(folder: string, name: string): Promise<void>;
 }
 
 /** Opens the destination that `--to` names. */
@@ -30,6 +42,18 @@ export function destinationOf(
         const { objects } = await bucket.list(`${folder}/`, { after: `${folder}/${name}` });
         return objects.map(({ key }) => key.slice(folder.length + 1));
       }),
+    marks: (folder) =>
+      patiently(async () => {
+        const names: string[] = [];
+        // MinIO refuses a prefix that ends with a lone dot. The marks sort before all files of records.
+        for await (const { key } of listAll(bucket, `${folder}/`)) {
+          const name = key.slice(folder.length + 1);
+          if (name >= "0") break;
+          if (name.startsWith(".")) names.push(name);
+        }
+        return names;
+      }),
+    remove: (folder, name) => patiently(() => bucket.delete(`${folder}/${name}`)),
   };
 }
 
@@ -52,6 +76,10 @@ async function patiently<T>(request: () => Promise<T>): Promise<T> {
 
 function inDirectory(root: string): Destination {
   attempt(`create ${root}`, () => mkdirSync(root, { recursive: true }));
+  const namesIn = (folder: string): readonly string[] =>
+    attempt(`list ${root}`, () =>
+      readdirSync(root).includes(folder) ? readdirSync(join(root, folder)) : [],
+    );
   return {
     write: async (folder, name, bytes) =>
       attempt(`write ${join(root, folder, name)}`, () => {
@@ -63,11 +91,11 @@ function inDirectory(root: string): Destination {
         renameSync(partial, join(root, folder, name));
         for (const directory of [dirname(partial), root, dirname(root)]) sync(directory);
       }),
-    namesAfter: async (folder, name) =>
-      attempt(`list ${root}`, () =>
-        readdirSync(root).includes(folder)
-          ? readdirSync(join(root, folder)).filter((other) => other > name)
-          : [],
+    namesAfter: async (folder, name) => namesIn(folder).filter((other) => other > name),
+    marks: async (folder) => namesIn(folder).filter((name) => name.startsWith(".")),
+    remove: async (folder, name) =>
+      attempt(`remove ${join(root, folder, name)}`, () =>
+        rmSync(join(root, folder, name), { force: true }),
       ),
   };
 }

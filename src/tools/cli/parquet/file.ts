@@ -3,6 +3,7 @@
 import { parquetWriteBuffer } from "hyparquet-writer";
 import type { DecodedMessage } from "../decoding.ts";
 import { DecodedColumns } from "./decoded-columns.ts";
+import type { Stamp } from "./marks.ts";
 
 /** A file is full when its records take this much memory. Encoding needs about as much again. */
 const FILE_BYTES = 64 << 20;
@@ -51,6 +52,12 @@ export class ParquetFile {
 
   get records(): number {
     return this.#offsets.length;
+  }
+
+  /** Its last record, if it has any. */
+  get last(): Stamp | undefined {
+    if (this.records === 0) return undefined;
+    return { offset: Number(this.#offsets.at(-1)), timeMs: Number(this.#times.at(-1)) };
   }
 
   /** What its records take in memory. */

@@ -1,21 +1,23 @@
 // Reads a topic for an export, and decides where each file begins and ends. Partitions with small backlogs are read together,
 // so that the node passes its log once for all of them. A file still ends only when it is full or its partition has no more
-// records. So wide topics get no smaller files, and the replacement of an uncommitted file is not cut short.
+// records. So wide topics get no smaller files, and the replacement of a file without a mark is not cut short.
 
 import type { WireMessage } from "../../../client/mod.ts";
 import type * as Wire from "../../../server/http/schemas/reply-types.ts";
 import type { Ask } from "../connection.ts";
 import type { DecodedMessage, Decoding } from "../decoding.ts";
 import { NodeUnavailable } from "../node-client.ts";
+import { NO_GROUP, PAST_END, type TopicOrigin } from "../topic-origin.ts";
 import { ParquetFile, RECORD_BYTES } from "./file.ts";
+import type { Stamp } from "./marks.ts";
 
 /** The records of one partition for its next file. There may be none. */
 export interface Draft {
   /** The partition with its first and next offset, as they were when the pass began. */
   readonly bounds: Wire.Partition;
   readonly file: ParquetFile;
-  /** The offset at which the draft was to begin: after the group's committed one, or in `readLocal` after the last draft. */
-  position: number;
+  /** The offset at which the draft was to begin. 0 stands for the partition's first record. */
+  readonly position: number;
   /** The offset after the last one that was read. */
   nextOffset: number;
 }
@@ -24,11 +26,12 @@ export interface Draft {
 export interface ReaderOptions {
   readonly ask: Ask;
   readonly topic: string;
-  readonly group: string;
+  readonly origin: TopicOrigin;
+  /** `local` needs no leader. */
+  readonly consistency: "linearizable" | "local";
   readonly decoding: Decoding | undefined;
   /** Whether it goes on after records that retention has deleted before it read them. */
   readonly skipsDeleted?: boolean;
-  /** Must commit the draft's records, because the next draft of its partition begins at the group's position. */
   readonly store: (draft: Draft) => Promise<void>;
   /** The memory for the files of partitions that are read together. One more file may be full beside them. */
   readonly sharedBytesMax?: number;
@@ -38,11 +41,8 @@ type PartitionPage = Wire.InBase64<Wire.PartitionRecords>;
 type TopicPage = Wire.InBase64<Wire.TopicRecords>;
 
 const SHARED_BYTES_MAX = 32 << 20;
-/** The largest offset that `offsets` accepts. No partition reaches it, so a read from it returns no records. */
-const PAST_END = 10 ** 15 - 1;
-const LINEARIZABLE = "consistency=linearizable";
 
-/** Reads the records that a group has not committed. */
+/** Reads the records that a destination does not have yet. */
 export class TopicReader {
   readonly #options: ReaderOptions;
   readonly #sharedBytesMax: number;
@@ -52,57 +52,64 @@ export class TopicReader {
     this.#sharedBytesMax = options.sharedBytesMax ?? SHARED_BYTES_MAX;
   }
 
-  /** Stores at least one draft of each partition, and at least the records below its `next_offset`. @param partitions All of the topic. */
-  async readAll(partitions: readonly Wire.Partition[]): Promise<void> {
-    const listed = await this.#listPositions();
-    for (const set of setsOf(partitions, listed, this.#sharedBytesMax)) {
-      const [only] = set;
+  /**
+   * Stores at least one draft of each partition, and at least the records below its `next_offset`.
+   * @param partitions All of the topic.
+   * @param positions Where each of them begins.
+   */
+  async readAll(
+    partitions: readonly Wire.Partition[],
+    positions: readonly number[],
+  ): Promise<void> {
+    for (const set of setsOf(partitions, positions, this.#sharedBytesMax)) {
+      const drafts = set.map((bounds) => this.#draftOf(bounds, positions[bounds.partition] ?? 0));
+      const [only] = drafts;
       if (only !== undefined && set.length === 1) await this.#readAlone(only);
-      else await this.#readTogether(set, listed, partitions.length);
+      else await this.#readTogether(drafts, partitions.length);
     }
   }
 
-  /** Stores drafts of all records that one node has, whatever the group has committed. It needs no leader, and no commit. */
-  async readLocal(partitions: readonly Wire.Partition[]): Promise<void> {
-    for (const bounds of partitions)
-      for (let position = bounds.start_offset, isBehind = true; isBehind; ) {
-        const draft = this.#draftOf(bounds, position);
-        isBehind = await this.#fillAndStore(draft, { isLocal: true });
-        position = draft.nextOffset;
-      }
+  /** The offset after a group's commit in a partition; 0 if it has none. */
+  async positionOf(group: string, partition: number): Promise<number> {
+    const page = await this.#consume<PartitionPage>(`/${partition}`, `offset=${PAST_END}`, group);
+    return (page.committed_offset ?? -1) + 1;
   }
 
-  /** The group's positions by partition. They may be out of date, because a follower can answer. */
-  async #listPositions(): Promise<ReadonlyMap<number, number>> {
-    const { ask, topic, group } = this.#options;
+  /** Whether a group has committed in any partition. */
+  async hasCommits(group: string): Promise<boolean> {
+    const { ask, topic } = this.#options;
     // `after` is exclusive, so the listing starts from the name without its last character. And a page has all partitions of its groups.
     for (let after: string | null = [...group].slice(0, -1).join(""); after !== null; ) {
       const path = `/broker/groups/${encodeURIComponent(topic)}?after=${encodeURIComponent(after)}`;
       const page: Wire.CommitPage = await ask(path);
-      const rows = page.groups.filter((row) => row.group === group);
-      if (rows.length > 0)
-        return new Map(rows.map((row) => [row.partition, (row.committed_offset ?? -1) + 1]));
+      if (page.groups.some((row) => row.group === group && row.committed_offset !== null))
+        return true;
       after = page.next_after;
     }
-    return new Map();
+    return false;
+  }
+
+  /** Up to two records that a partition has at an offset or after it. */
+  async stampsFrom(partition: number, offset: number): Promise<readonly Stamp[]> {
+    const query = `offset=${offset}&limit=2&strict=0`;
+    const { messages } = await this.#consume<PartitionPage>(`/${partition}`, query);
+    return messages.map((one) => ({ offset: one.offset, timeMs: one.timestamp_ms }));
+  }
+
+  /** Throws if retention has deleted any record of a partition. A read from offset 0 does not tell that. */
+  async checkWhole(partition: number): Promise<void> {
+    await this.#consume(`/${partition}`, "offset=0&limit=1&strict=1").catch((error: unknown) => {
+      // Compaction also raises the first offset.
+      if (!/no longer has/.test(String(error))) throw error;
+    });
   }
 
   /** @param partitions The number of partitions of the topic. */
-  async #readTogether(
-    set: readonly Wire.Partition[],
-    listed: ReadonlyMap<number, number>,
-    partitions: number,
-  ): Promise<void> {
-    const open = new Map(
-      set.map((bounds) => [
-        bounds.partition,
-        this.#draftOf(bounds, listed.get(bounds.partition) ?? 0),
-      ]),
-    );
-    // A partition without an entry starts at the group's position.
+  async #readTogether(drafts: readonly Draft[], partitions: number): Promise<void> {
+    const open = new Map(drafts.map((draft) => [draft.bounds.partition, draft]));
     const offsets = new Map<number, number>();
     for (let partition = 0; partition < partitions; partition++)
-      if (!open.has(partition)) offsets.set(partition, PAST_END);
+      offsets.set(partition, open.get(partition)?.position ?? PAST_END);
     let damage: NodeUnavailable | undefined;
     while (open.size > 0) {
       try {
@@ -118,9 +125,6 @@ export class TopicReader {
     }
     for (const draft of open.values()) {
       open.delete(draft.bounds.partition);
-      // An outdated position would be reported as deleted records.
-      if (draft.file.records === 0 && draft.position < draft.bounds.start_offset)
-        draft.position = await this.#positionOf(draft.bounds);
       await this.#options.store(draft);
     }
     if (damage !== undefined) throw damage;
@@ -132,17 +136,10 @@ export class TopicReader {
     offsets: Map<number, number>,
   ): Promise<boolean> {
     const starts = Array.from(offsets, (pair) => pair.join(":")).join();
-    const page = await this.#consume<TopicPage>("", `${LINEARIZABLE}&offsets=${starts}`);
+    const page = await this.#readRecords<TopicPage>("", `offsets=${starts}`);
     // A partition that was added to the topic meanwhile waits for the next pass.
     const messages = page.messages.filter(({ partition }) => open.has(partition));
-    for (const one of await this.#decode(messages)) {
-      const draft = open.get(one.message.partition);
-      if (draft === undefined) continue;
-      // The page does not state the group's position. A first record at the listed position confirms it.
-      if (draft.file.records === 0 && one.message.offset !== draft.position)
-        draft.position = await this.#positionOf(draft.bounds);
-      draft.file.add(one);
-    }
+    for (const one of await this.#decode(messages)) open.get(one.message.partition)?.file.add(one);
     for (const [name, offset] of Object.entries(page.next_offsets)) {
       const draft = open.get(Number(name));
       if (draft !== undefined) draft.nextOffset = offset;
@@ -162,46 +159,24 @@ export class TopicReader {
       );
       open.delete(draft.bounds.partition);
       offsets.set(draft.bounds.partition, PAST_END);
-      const isBehind = await this.#fillAndStore(draft);
-      if (isBehind) await this.#readAlone(draft.bounds);
+      await this.#readAlone(draft);
     }
   }
 
-  async #readAlone(bounds: Wire.Partition): Promise<void> {
-    for (let isBehind = true; isBehind; ) isBehind = await this.#readFile(bounds);
-  }
-
-  /** Reads and stores the next file of a partition. Returns whether another one is due. */
-  async #readFile(bounds: Wire.Partition): Promise<boolean> {
-    const page = await this.#consume<PartitionPage>(`/${bounds.partition}`, LINEARIZABLE);
-    const draft = this.#draftOf(bounds, (page.committed_offset ?? -1) + 1);
-    await this.#add(draft, page);
-    return this.#fillAndStore(draft, { isAtEnd: !page.truncated });
-  }
-
-  /** Reads on until the draft is full or its partition has no more records, and stores it. Returns whether another file is due. */
-  async #fillAndStore(draft: Draft, { isAtEnd = false, isLocal = false } = {}): Promise<boolean> {
-    const query = isLocal ? "&consistency=local" : "";
-    for (let hasMore = !isAtEnd; hasMore && !draft.file.isFull; ) {
-      const place = `/${draft.bounds.partition}`;
-      const page = await this.#consume<PartitionPage>(place, `offset=${draft.nextOffset}${query}`);
-      await this.#add(draft, page);
-      hasMore = page.truncated;
+  /** Fills a draft and stores it, and then the further ones of its partition. */
+  async #readAlone(first: Draft): Promise<void> {
+    const { bounds } = first;
+    for (let draft = first; ; draft = this.#draftOf(bounds, draft.nextOffset)) {
+      for (let hasMore = true; hasMore && !draft.file.isFull; ) {
+        const place = `/${bounds.partition}`;
+        const page = await this.#readRecords<PartitionPage>(place, `offset=${draft.nextOffset}`);
+        for (const one of await this.#decode(page.messages)) draft.file.add(one);
+        draft.nextOffset = page.next_offset;
+        hasMore = page.truncated;
+      }
+      await this.#options.store(draft);
+      if (draft.file.records === 0 || draft.nextOffset >= bounds.next_offset) return;
     }
-    await this.#options.store(draft);
-    return draft.file.records > 0 && draft.nextOffset < draft.bounds.next_offset;
-  }
-
-  async #add(draft: Draft, page: PartitionPage): Promise<void> {
-    for (const one of await this.#decode(page.messages)) draft.file.add(one);
-    draft.nextOffset = page.next_offset;
-  }
-
-  /** The group's current position in a partition. The node reads no records for it. */
-  async #positionOf({ partition }: Wire.Partition): Promise<number> {
-    const query = `${LINEARIZABLE}&offset=${PAST_END}`;
-    const page = await this.#consume<PartitionPage>(`/${partition}`, query);
-    return (page.committed_offset ?? -1) + 1;
   }
 
   #draftOf(bounds: Wire.Partition, position: number): Draft {
@@ -213,11 +188,16 @@ export class TopicReader {
     return this.#options.decoding?.decode(messages) ?? messages.map((message) => ({ message }));
   }
 
-  async #consume<T extends PartitionPage | TopicPage>(place: string, query: string): Promise<T> {
-    const { ask, topic, group, skipsDeleted } = this.#options;
+  #readRecords<T extends PartitionPage | TopicPage>(place: string, start: string): Promise<T> {
+    const strict = this.#options.skipsDeleted ? "&strict=0" : "";
+    return this.#consume<T>(place, `limit=1000&${start}${strict}`);
+  }
+
+  #consume<T extends object>(place: string, query: string, group = NO_GROUP): Promise<T> {
+    const { ask, topic, consistency } = this.#options;
     const names = `${encodeURIComponent(topic)}/${encodeURIComponent(group)}`;
-    const path = `/broker/consume/${names}${place}?encoding=b64&limit=1000&${query}${skipsDeleted ? "&strict=0" : ""}`;
-    return ask<T>(path);
+    const path = `/broker/consume/${names}${place}?encoding=b64&consistency=${consistency}&${query}`;
+    return this.#options.origin.page(ask<T>(path));
   }
 }
 
@@ -227,14 +207,14 @@ const bytesOf = (open: ReadonlyMap<number, Draft>): number =>
 /** Divides the partitions into sets whose estimated backlogs fit `bytesMax` together. A larger backlog is a set of its own. */
 function setsOf(
   partitions: readonly Wire.Partition[],
-  positions: ReadonlyMap<number, number>,
+  positions: readonly number[],
   bytesMax: number,
 ): readonly (readonly Wire.Partition[])[] {
   const sets: Wire.Partition[][] = [];
   let filling: { readonly set: Wire.Partition[]; bytes: number } | undefined;
   for (const bounds of partitions) {
     const { partition, start_offset: start, next_offset: next } = bounds;
-    const records = Math.max(0, next - Math.max(start, positions.get(partition) ?? 0));
+    const records = Math.max(0, next - Math.max(start, positions[partition] ?? 0));
     const bytes = records * (RECORD_BYTES + bounds.bytes / Math.max(1, next - start));
     if (bytes > bytesMax) {
       sets.push([bounds]);

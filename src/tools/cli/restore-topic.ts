@@ -1,11 +1,16 @@
 // `ayder restore <file> <url> --topic <name>`: restores one topic of a backup into a running cluster over the HTTP API: its
-// records with keys and headers, and the committed offsets of its consumer groups. After an interruption, the same command
-// resumes the restore.
+// records with keys and headers, the committed offsets of its consumer groups, its work queues and its schedules. After an
+// interruption, the same command resumes the restore.
 
 import { dirname } from "node:path";
 import { assert } from "../../base/lib/assert.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { COMMAND, type CommandCursor, isKeyed, isMessage } from "../../base/model/command-codec.ts";
 import { withDueTime } from "../../base/model/due-time.ts";
+import { isJobTable } from "../../base/model/job-key.ts";
+import { KEYED_TABLE, keyedTableOf } from "../../base/model/keyed-commands.ts";
+import { REDRIVEN_QUEUE } from "../../base/model/queue.ts";
+import { SCHEDULE_HEADER } from "../../base/model/schedule.ts";
 import { TRANSACTION_PARTS_MAX } from "../../base/model/transaction.ts";
 import {
   openBackup,
@@ -13,13 +18,16 @@ import {
   type StoredRecord,
   StoredTopic,
 } from "../../engine/log/mod.ts";
-import { isLabel, LABEL_RULE, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
+import { isLabel, LABEL_RULE, TopicsState, UNNAMED_PARTITIONER } from "../../engine/topics/mod.ts";
 import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
 import { type Ask, Connection } from "./connection.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
+import { QueueRestore } from "./restore-queues.ts";
+import { SchedulesRestore } from "./restore-schedules.ts";
+import { RestoreTarget } from "./restore-target.ts";
 import { isLarge, type Outgoing, refusalOf, Sender } from "./sender.ts";
 import type { Output } from "./terminal.ts";
 import { tokenOf } from "./token.ts";
@@ -31,8 +39,15 @@ const SEALED_MODE = 0;
 const PROGRESS_MS = 200;
 /** The consumer group under which a topic restore reads the last record of a partition. No offset is committed for the group. */
 const READER = "ayder.restore";
+const JOB_COMMANDS: ReadonlySet<number> = new Set([
+  COMMAND.topicCreated,
+  COMMAND.topicDeleted,
+  COMMAND.queueSet,
+  COMMAND.queueDeleted,
+  COMMAND.queueAdvanced,
+]);
 
-/** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records, also packed ones; throws when the topic is missing, or could not be restored completely. */
+/** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records, also packed ones, or a part of a queue or a schedule is left out; throws when the topic is missing, or could not be restored completely. */
 export async function restoreTopic(
   given: Given<"restore">,
   url: URL,
@@ -44,9 +59,17 @@ export async function restoreTopic(
   const token = tokenOf(given.values);
   const ca = readAuthorities(given.values.ca);
   using shelf = new BackupShelf(earlier ?? dirname(file));
-  const topic = storedTopic(file, shelf, name);
+  const state = new TopicsState();
+  const topic = storedTopic(file, shelf, name, (command) => {
+    if (isOfJobs(command)) state.fold(command);
+  });
   const { partitions } = topic.metadata ?? { partitions: 0 };
-  const target = new Target(new Connection({ urls: [url], token, ca }), url, as);
+  const connection = new Connection({ urls: [url], token, ca });
+  const target = new Target(connection, url, as);
+  const jobs = new RestoreTarget(connection, as);
+  const topicId = state.byName(name)?.id ?? 0;
+  const queues = Array.from(state.queues.all(topicId), (queue) => new QueueRestore(queue, jobs));
+  const schedules = new SchedulesRestore(state, topicId, jobs);
   const { partitioner = UNNAMED_PARTITIONER, replicas, ...settings } = topic.settings;
   const shape = { partitions, partitioner, replication_factor: replicas && Number(replicas) };
   const hasKeys = (): boolean =>
@@ -54,10 +77,14 @@ export async function restoreTopic(
       .records()
       .some(({ key }) => key !== undefined);
   await target.open(shape, hasKeys);
-  if (target.found > 0) await target.verify(storedTopic(file, shelf, name).records());
+  const hasRecords =
+    target.found > 0 && (await target.verify(storedTopic(file, shelf, name).records()));
+  for (const queue of queues) await queue.open(hasRecords);
   let shownMs = 0;
   for (const record of topic.records()) {
-    await target.take({ ...record, headers: withDueTime(record.headers, record.appendedMs) });
+    const headers = withDueTime(record.headers, record.appendedMs);
+    const offset = await target.take({ ...record, headers });
+    for (const queue of queues) queue.take(record, offset);
     const now = performance.now();
     if (now - shownMs < PROGRESS_MS) continue;
     shownMs = now;
@@ -70,10 +97,55 @@ export async function restoreTopic(
     if (!isLabel(name))
       output.complain(`Left out the group ${JSON.stringify(name)}: its name ${LABEL_RULE}`);
   await target.configure(settings);
+  let settled = 0;
+  for (const queue of queues) if (await queue.settle()) settled += 1;
+  await schedules.set();
+  for (const queue of queues) await queue.resume();
+  // Beside the original, a copy's schedules would do all their work a second time.
+  const isCopy = given.values.as !== undefined;
+  if (!isCopy) await schedules.resume();
+  if (state.queues.byName(topicId, REDRIVEN_QUEUE)?.tracked.size)
+    jobs.leftOut.push(
+      "which dead letters a redrive with a filter has sent back: another redrive sends them again",
+    );
   output.progress("");
-  const { stored, found, groups } = target;
-  const { missing, packed } = topic;
-  const isWhole = missing.length + packed.length === 0;
+  return report(
+    {
+      isCopy,
+      as,
+      partitions,
+      topic,
+      target,
+      queues: settled,
+      schedules: schedules.count,
+      leftOut: jobs.leftOut,
+    },
+    json,
+    output,
+  );
+}
+
+/** What a restore has done. */
+interface Restored {
+  readonly isCopy: boolean;
+  readonly as: string;
+  readonly partitions: number;
+  readonly topic: StoredTopic;
+  readonly target: Target;
+  readonly queues: number;
+  readonly schedules: number;
+  readonly leftOut: readonly string[];
+}
+
+/** Prints the result, and returns the exit status. */
+function report(restored: Restored, json: boolean, output: Output): number {
+  const { isCopy, as, partitions, queues, schedules, leftOut } = restored;
+  const { stored, found, groups } = restored.target;
+  const { missing, packed } = restored.topic;
+  const isWhole = missing.length + packed.length + leftOut.length === 0;
+  const paused = !isCopy || schedules === 0 ? "" : ", which are paused";
+  const jobs =
+    queues + schedules === 0 ? "" : `, ${queues} queues, ${schedules} schedules${paused}`;
   output.print(
     json
       ? JSON.stringify({
@@ -83,20 +155,35 @@ export async function restoreTopic(
           stored,
           already_there: found,
           groups,
+          ...(queues + schedules > 0 && { queues, schedules }),
           missing: missingDetails(missing),
+          ...(leftOut.length > 0 && { left_out: leftOut }),
           ...packedDetails(packed),
         })
-      : `Restored ${as}: ${stored} records stored, ${found} already there, ${groups} committed offsets of groups set`,
+      : `Restored ${as}: ${stored} records stored, ${found} already there, ${groups} committed offsets of groups set${jobs}`,
   );
   if (!json)
     for (const line of [...missingLines(missing), ...packedLines(packed)]) output.complain(line);
+  for (const what of leftOut) output.complain(`Left out ${what}`);
   return isWhole ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
-function storedTopic(file: string, shelf: BackupShelf, name: string): StoredTopic {
+/** Whether the state of queues and schedules needs a command. */
+function isOfJobs(command: CommandCursor): boolean {
+  if (!isKeyed(command.kind)) return isMessage(command.kind) || JOB_COMMANDS.has(command.kind);
+  const table = keyedTableOf(command);
+  return isJobTable(table) || table === KEYED_TABLE.schedule;
+}
+
+function storedTopic(
+  file: string,
+  shelf: BackupShelf,
+  name: string,
+  fold?: (command: CommandCursor) => void,
+): StoredTopic {
   try {
     const { head, files } = openBackup(shelf.open(file), shelf.find, () => undefined);
-    const topic = new StoredTopic(files, name, head);
+    const topic = new StoredTopic(files, name, head, fold);
     const { metadata, names } = topic;
     if (metadata === undefined)
       throw new FatalError(
@@ -202,7 +289,7 @@ class Target {
     });
   }
 
-  /** Number of records that an earlier run of the restore has stored. */
+  /** Number of records that the topic had before this run. */
   get found(): number {
     return this.#partitions.reduce((sum, { found }) => sum + found, 0);
   }
@@ -243,25 +330,38 @@ class Target {
     await this.#ask(`/broker/topics/${this.#topic}/settings`, { settings: { [name]: value } });
   }
 
-  /** Checks that the target topic's existing records come from this backup, by comparing the last record of each partition. */
-  async verify(records: Iterable<StoredRecord>): Promise<void> {
+  /** Checks that the target topic's existing records come from this backup, by comparing the last record of each partition. Returns whether it has all. */
+  async verify(records: Iterable<StoredRecord>): Promise<boolean> {
     const counts = this.#partitions.map(() => 0);
+    const lasts = new Map<number, StoredRecord>();
     for (const record of records) {
       const { partition } = record;
       const count = (counts[partition] ?? 0) + 1;
       counts[partition] = count;
-      if (count !== this.#partitions[partition]?.found) continue;
-      const path = `/broker/consume/${this.#topic}/${READER}/${partition}?offset=${count - 1}&limit=1&encoding=b64&strict=0`;
-      const { messages } = await this.#ask<Wire.PartitionRecords>(path);
-      const [last] = messages;
-      if (last?.value_b64 !== base64Of(record) || last.key_b64 !== record.key?.toBase64())
-        throw this.#isOther();
+      if (count <= (this.#partitions[partition]?.found ?? 0)) lasts.set(partition, record);
     }
-    if (this.#partitions.some(({ found }, i) => found > (counts[i] ?? 0))) throw this.#isOther();
+    const isComplete = this.#partitions.every(({ found }, i) => found >= (counts[i] ?? 0));
+    for (const [partition, { found }] of this.#partitions.entries()) {
+      const count = Math.min(found, counts[partition] ?? 0);
+      const last = count > 0 ? await this.#recordAt(partition, count - 1) : undefined;
+      const own = lasts.get(partition);
+      if (own && (last?.value_b64 !== base64Of(own) || last.key_b64 !== own.key?.toBase64()))
+        throw this.#isOther();
+      if (found === count) continue;
+      // The last step of an earlier run resumes the schedules, which then write to the topic.
+      const next = await this.#recordAt(partition, count);
+      if (!isComplete || next?.headers?.[SCHEDULE_HEADER] === undefined) throw this.#isOther();
+    }
+    return isComplete;
   }
 
-  /** Writes a record of the backup to the target topic, unless an earlier run of the restore has already written it. */
-  async take(record: StoredRecord): Promise<void> {
+  async #recordAt(partition: number, offset: number): Promise<Wire.Message | undefined> {
+    const path = `/broker/consume/${this.#topic}/${READER}/${partition}?offset=${offset}&limit=1&encoding=b64&strict=0`;
+    return (await this.#ask<Wire.PartitionRecords>(path)).messages[0];
+  }
+
+  /** Writes a record of the backup to the target topic, unless an earlier run of the restore has already written it. Returns its new offset. */
+  async take(record: StoredRecord): Promise<number> {
     const partition = this.#partitions[record.partition];
     assert(partition !== undefined, "A topic must have the partitions that it was made with");
     partition.take(record.offset);
@@ -269,13 +369,15 @@ class Target {
       await this.#lift("max.message.bytes", "2147483647");
     if (record.eventTimeMs > Date.now() + DEFAULT_AHEAD_MS)
       await this.#lift("message.timestamp.after.max.ms", `${Number.MAX_SAFE_INTEGER}`);
-    if (partition.taken <= partition.found) return;
-    const next = { ...record, topic: this.#topic, expectedOffset: partition.taken - 1 };
+    const expectedOffset = partition.taken - 1;
+    if (expectedOffset < partition.found) return expectedOffset;
+    const next = { ...record, topic: this.#topic, expectedOffset };
     if (isLarge(next)) {
       await this.#sender.flush();
       await this.#sender.storeAlone(next);
     } else await this.#sender.add(next);
     this.stored += 1;
+    return expectedOffset;
   }
 
   /** Ends a topic restore: writes the buffered records, and commits offsets for the consumer groups that have none yet. */

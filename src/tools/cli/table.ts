@@ -287,7 +287,7 @@ export const COMMANDS = {
     summary:
       "Restore a backup into a new data directory, or restore one of its topics into a running cluster.",
     details:
-      "A node that starts on the new directory forms a new cluster with one node. With --topic, the command writes the records through the HTTP API: they get new timestamps, and offsets from 0. If the command was interrupted, run it again to resume.",
+      "A node that starts on the new directory forms a new cluster with one node. With --topic, the command writes the records through the HTTP API: they get new timestamps, and offsets from 0. Its queues come back with their settled jobs, and so do its schedules, with --as paused. Exit status 3: the command names something that it could not restore. If the command was interrupted, run it again to resume.",
     arguments: [
       BACKUP_ARGUMENT,
       {

@@ -49,12 +49,23 @@ export class StoredTopic {
   readonly #baseIndex: number;
   readonly #topicId: number | undefined;
 
-  /** Reads all commands of the log in a backup. Throws `FileError`. */
-  constructor(files: SalvageableFiles, name: string, { applied, offer }: BackupHead) {
+  /**
+   * Reads all commands of the log in a backup. Throws `FileError`.
+   * @param fold Gets the items of the saved state, and then the later commands in their order.
+   */
+  constructor(
+    files: SalvageableFiles,
+    name: string,
+    { applied, offer }: BackupHead,
+    fold?: (command: CommandCursor) => void,
+  ) {
     this.#baseIndex = offer.base?.lastIndex ?? 0;
     this.#salvage = new Salvage(files, {
       lastIndex: applied.index,
-      onCommand: (command, index) => this.#note(command, index),
+      onCommand: (command, index, isSaved) => {
+        this.#note(command, index);
+        if (isSaved || index > this.#baseIndex) fold?.(command);
+      },
     });
     this.#salvage.scan();
     this.#topicId = [...this.#topics].find(([, topic]) => topic.name === name)?.[0];

@@ -98,7 +98,7 @@ export interface SalvageOptions {
    * Called with every salvaged command and the log index up to which it is valid: first the commands of state snapshots, then
    * those of log entries, roughly in log order. The command is valid only during the call.
    */
-  readonly onCommand?: (command: CommandCursor, index: number) => void;
+  readonly onCommand?: (command: CommandCursor, index: number, isSaved: boolean) => void;
 }
 
 /** Salvages the intact records of one data directory, which may be damaged. */
@@ -130,7 +130,7 @@ export class Salvage {
   #logFiles: readonly SalvagedFile[] | undefined;
   readonly #topic: string | undefined;
   readonly #lastIndex: number;
-  readonly #onCommand: (command: CommandCursor, index: number) => void;
+  readonly #onCommand: (command: CommandCursor, index: number, isSaved: boolean) => void;
 
   /** Throws `FatalError` for an unknown format, and if the files are of several clusters, none of which is known as the owner. */
   constructor(files: SalvageableFiles, options: SalvageOptions = {}) {
@@ -321,7 +321,7 @@ export class Salvage {
   }
 
   #note(item: CommandCursor, index: number, isSaved: boolean): void {
-    this.#onCommand(item, index);
+    this.#onCommand(item, index, isSaved);
     this.#transactions.take(item, index, isSaved);
     this.#packed.take(item);
     if (item.kind === COMMAND.keyedSet && keyedTableOf(item) === KEYED_TABLE.topicConfigured)

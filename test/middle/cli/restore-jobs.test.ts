@@ -1,0 +1,185 @@
+// `ayder restore --topic` brings back queues with their settled jobs, and schedules.
+
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { readdirSync } from "node:fs";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
+import { call, createTopic } from "../../support/process/node-client.ts";
+import { startRelay } from "../../support/process/relay.ts";
+
+setDefaultTimeout(240_000);
+
+interface Job {
+  readonly value: string;
+  readonly lease: string;
+}
+const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
+
+/** A node with the topic `t`, and the requests of these tests. */
+async function start(env = {}) {
+  const dataDir = testDirectory();
+  const node = await startNode({ dataDir, env });
+  const file = `${testDirectory()}/backup`;
+  const send = async (method: string, path: string, body?: object) => {
+    const reply = await call(node.url, `/broker${path}`, { method, body: JSON.stringify(body) });
+    return (await reply.json()) as { readonly messages?: readonly Job[] };
+  };
+  const lease = async (group: string, limit = 1000, topic = "t") =>
+    (await send("POST", "/lease", { topic, group, limit, wait_ms: 200 })).messages ?? [];
+  const settle = async (group: string, how: object, topic = "t") =>
+    expect(await send("POST", "/settle", { topic, group, ...how })).toMatchObject({ ok: true });
+  await createTopic(node.url, "t", 2);
+  return {
+    ...{ url: node.url, dataDir, send, lease, settle },
+    add: (values: readonly number[], partition = 0, key?: string) =>
+      send("POST", "/topics/t/produce-batch", {
+        records: values.map((value) => ({ value: `${value}`, partition, key })),
+      }),
+    /** Finishes all jobs that the queue hands out, and returns their numbers. */
+    async drain(group: string, topic = "t") {
+      const done: number[] = [];
+      for (;;) {
+        const jobs = await lease(group, 1000, topic);
+        if (jobs.length === 0) return done.sort((one, other) => one - other);
+        await settle(group, { ack: jobs.map((job) => job.lease) }, topic);
+        done.push(...jobs.map(({ value }) => Number(value)));
+      }
+    },
+    async backUpAndDelete() {
+      expect((await runCommand(["backup", node.url, file])).code).toBe(0);
+      await send("DELETE", "/topics/t");
+    },
+    restore: (more: readonly string[] = [], url = node.url) =>
+      runCommand(["restore", file, url, "--topic", "t", "--json", ...more]),
+    [Symbol.asyncDispose]: () => node[Symbol.asyncDispose](),
+  };
+}
+
+test.each(["log", "saved state"])(
+  "queues run exactly their unfinished jobs, from the %s",
+  async (source) => {
+    await using node = await start(SMALL_SEGMENTS);
+    await node.add(numbers(0, 20));
+    await node.send("POST", "/delete-before", { topic: "t", partition: 0, before_offset: 4 });
+    // So many jobs of one key become a backlog, which the queue does not track.
+    for (const from of [100, 700]) await node.add(numbers(from, from + 600), 1, "stuck");
+    await node.add([1300], 1, "free");
+    await node.send("PUT", "/groups/t/keyed", { mode: "queue", order: "key", max_attempts: 9 });
+    await node.send("PUT", "/groups/t/late", { mode: "queue", from: "latest" });
+    const leased = [...(await node.lease("keyed")), ...(await node.lease("keyed"))];
+    const done = leased.filter(({ value }) => !["7", "12", "100"].includes(value));
+    await node.settle("keyed", { ack: done.map(({ lease }) => lease) });
+    await node.add([20, 21]);
+    for (const [partition, offset] of [
+      [0, 20],
+      [1, 1150],
+    ])
+      await node.send("POST", "/groups/t/keyed/discard", { partition, offset });
+    await node.send("POST", "/groups/t/keyed/discard", {
+      partition: 0,
+      offset: 12,
+      state: "leased",
+    });
+    await node.send("POST", "/groups/t/keyed/pause", { key: "other" });
+    await node.send("POST", "/groups/t/late/pause", {});
+    if (source === "saved state")
+      await waitUntil("a base", async () => {
+        await call(node.url, `/kv/filler/${Math.random()}`, {
+          method: "POST",
+          body: "x".repeat(2e5),
+        });
+        return readdirSync(node.dataDir, { recursive: true }).some((name) =>
+          `${name}`.endsWith(".base"),
+        );
+      });
+    await node.backUpAndDelete();
+
+    const { code, out } = await node.restore();
+
+    expect([code, JSON.parse(out)]).toMatchObject([0, { ok: true, queues: 2 }]);
+    expect(await node.send("GET", "/groups/t/keyed")).toMatchObject({
+      max_attempts: 9,
+      paused_keys: [{ key: "other" }],
+    });
+    const stuck = await node.send("POST", "/groups/t/keyed/discard", { key: "stuck", limit: 2000 });
+    expect(stuck).toMatchObject({ discarded: 1199 });
+    expect(await node.drain("keyed")).toEqual([7, 21]);
+    expect(await node.drain("late")).toEqual([]);
+    await node.send("POST", "/groups/t/late/resume", {});
+    expect(await node.drain("late")).toEqual([20, 21]);
+  },
+);
+
+test("a restore that is interrupted at each request in turn runs every unfinished job once", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.add(numbers(0, 5));
+  const done = (await node.lease("q")).filter(({ value }) => value !== "2");
+  await node.settle("q", { ack: done.map(({ lease }) => lease) });
+  await node.send("POST", "/groups/t/q/pause", {});
+  await node.send("PUT", "/topics/t/schedules/a", { at_ms: Date.now() + 1e9 });
+  await node.send("POST", "/topics/t/schedules/a/pause");
+  await node.send("PUT", "/topics/t/schedules/a", { at_ms: 1, value: "9" });
+  await node.send("PUT", "/topics/t/schedules/b", { every_ms: 1e9 });
+  await node.send("POST", "/groups/t/q/resume", {});
+  await node.backUpAndDelete();
+  const ran: number[] = [];
+  let passed = 0;
+  // A reply that is no JSON ends the command, as a crash would.
+  let left = 0;
+  using relay = startRelay(node.url, () => (left-- > 0 ? undefined : new Response("cut")));
+
+  for (let code = 1; code !== 0; passed++) {
+    left = passed;
+    ({ code } = await node.restore([], relay.url));
+    // As a worker does at its start.
+    await node.send("PUT", "/groups/t/q", { mode: "queue" });
+    ran.push(...(await node.drain("q")));
+    expect(passed).toBeLessThan(50);
+  }
+
+  expect(ran).toEqual([2]);
+  expect(await node.send("GET", "/topics/t/schedules/a")).toMatchObject({ at_ms: 1, paused: true });
+  await node.send("POST", "/topics/t/schedules/a/resume");
+  await waitUntil("the timer has fired", async () => (await node.drain("q")).includes(9));
+  expect((await node.restore()).code).toBe(0);
+  expect(await node.drain("q")).toEqual([]);
+});
+
+test("schedules come back running, and with --as paused", async () => {
+  await using node = await start();
+  const cron = { cron: "0 3 1 1 *", time_zone: "Europe/Oslo", key: "k", value: "v", partition: 1 };
+  await node.send("PUT", "/topics/t/schedules/a%2Fb", cron);
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.backUpAndDelete();
+
+  expect(JSON.parse((await node.restore()).out)).toMatchObject({ ok: true, schedules: 1 });
+  expect((await node.restore(["--as", "copy"])).code).toBe(0);
+
+  const restored = await node.send("GET", "/topics/t/schedules/a%2Fb");
+  expect(restored).toMatchObject(cron);
+  expect(restored).not.toHaveProperty("paused");
+  expect(await node.send("GET", "/topics/copy/schedules/a%2Fb")).toMatchObject({
+    ...cron,
+    paused: true,
+  });
+  expect(await node.send("GET", "/groups/copy/q")).toMatchObject({ dead_letter: "copy.dead" });
+});
+
+test("what cannot be restored is named, and the exit status is 3", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue", dead_letter: null });
+  await node.add([0, 1]);
+  const [dead, waiting] = await node.lease("q");
+  await node.settle("q", {
+    reject: [{ lease: dead?.lease }],
+    retry: [{ lease: waiting?.lease, delay_ms: 3_600_000 }],
+  });
+  await node.backUpAndDelete();
+
+  const { code, out, err } = await node.restore();
+
+  expect([code, JSON.parse(out).ok]).toEqual([3, false]);
+  expect(err).toMatch(/1 dead jobs that the queue q kept.* at 0:0\n.*the wait of 1 jobs.* at 0:1/);
+  expect(await node.drain("q")).toEqual([1]);
+});

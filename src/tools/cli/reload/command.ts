@@ -35,13 +35,15 @@ export function reload({ words: [file = ""] }: Given<"reload">): Plan {
       ending.defer(() => output.progress(""));
       const loader = new Loader(session, act, source.hash);
       const needs = new Map<string, SavedTopic & { readonly line: number }>();
+      let hasKeys = false;
       for await (const [line, saved] of savedIn(source)) {
+        hasKeys ||= "namespace" in saved;
         if ("namespace" in saved) continue;
         const { topic, partitioner } = saved;
         const partitions = Math.max(saved.partitions, needs.get(topic)?.partitions ?? 0);
         needs.set(topic, { topic, partitioner, partitions, line });
       }
-      const done = await loader.resume();
+      const done = await loader.resume(needs.keys().toArray(), hasKeys);
       for (const need of needs.values()) if (need.line > done) await loader.provide(need, source);
       let found = 0;
       for await (const [line, saved] of savedIn(source))
@@ -81,6 +83,8 @@ interface Progress {
   readonly line: number;
   /** The next record is sent outside a transaction. If it has been stored, then at this offset or later. */
   readonly offset?: number;
+  /** The highest id of the file's topics. Ids only rise, so a higher one is of a later topic. Missing up to 0.10.0. */
+  readonly topic_id_max?: number | undefined;
 }
 
 /** Stores lines in their order. */
@@ -94,6 +98,7 @@ class Loader {
   readonly #raised = new Set<string>();
   /** The progress once the sender has stored all that it has got. */
   #progress: Progress = { line: 0 };
+  #topicIdMax = 0;
 
   constructor({ connection, output }: Session, act: string, hash: string) {
     this.#ask = connection.asking(act);
@@ -101,17 +106,37 @@ class Loader {
     this.#mark = { key: `ayder-reload/${hash}`, cas: 0 };
     this.#sender = new Sender(this.#ask, {
       marks: [this.#mark],
-      progress: () => this.#progress,
+      progress: () => ({ ...this.#progress, topic_id_max: this.#topicIdMax }),
       mend: (error, failed, records) => this.#mend(error, failed, records),
     });
   }
 
-  /** Returns the last line that earlier runs have stored. */
-  async resume(): Promise<number> {
+  /** Returns the last line that earlier runs have stored. Throws `FatalError` if only a part of what they stored is gone. */
+  async resume(topics: readonly string[], hasKeys: boolean): Promise<number> {
     const found = await this.#find<Wire.KeyValue>(`/kv/${this.#mark.key}?encoding=text`);
-    if (found !== undefined) this.#progress = JSON.parse(found.value);
-    this.#mark.cas = found?.cas ?? 0;
+    if (found === undefined) return 0;
+    const progress: Progress = JSON.parse(found.value);
+    this.#mark.cas = found.cas;
+    const gone: string[] = [];
+    for (const name of topics) {
+      const id = await this.#noteTopic(name);
+      if (id === undefined || id > (progress.topic_id_max ?? id)) gone.push(name);
+    }
+    if (gone.length === 0) this.#progress = progress;
+    else if (gone.length < topics.length || hasKeys)
+      throw new FatalError(
+        "check_failed",
+        `The topic ${gone[0]} was deleted after an earlier run had stored lines of this file. Reload a file with only the lines that are missing, or delete the key ${this.#mark.key} to store all lines again`,
+      );
     return this.#progress.line;
+  }
+
+  /** Returns the id of a topic, if it exists. */
+  async #noteTopic(name: string): Promise<number | undefined> {
+    const path = `/broker/topics/${name}?consistency=linearizable`;
+    const id = (await this.#find<Wire.Topic>(path))?.topic_id;
+    this.#topicIdMax = Math.max(this.#topicIdMax, id ?? 0);
+    return id;
   }
 
   /** Creates a topic, or adds the partitions that it lacks. Throws `FatalError` if its hash would split the file's keys. */
@@ -129,6 +154,7 @@ class Loader {
     const mode = found?.mode ?? "sealed";
     if (count < partitions)
       await this.#ask("/broker/topics", { name, partitions, mode, partitioner });
+    await this.#noteTopic(name);
   }
 
   async take(line: number, saved: SavedRecord | SavedKey): Promise<void> {

@@ -168,8 +168,10 @@ export class Feed {
 
   /** What a step without data sends. Changes that the clients do not get also wake the feed, and must not delay the keep-alive. */
   #fillerOf(next: "poll again" | undefined): Uint8Array | undefined {
-    if (performance.now() >= this.#keepAliveAtMs) return this.source.keepAlive();
-    return next === undefined && !this.#hasSent ? this.source.hello : undefined;
+    const hello = next === undefined && !this.#hasSent ? this.source.hello : undefined;
+    return (
+      hello ?? (performance.now() >= this.#keepAliveAtMs ? this.source.keepAlive() : undefined)
+    );
   }
 
   /** Returns the number of clients served: the only one may have left during the step. */

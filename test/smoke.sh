@@ -233,7 +233,7 @@ for value in one two three; do post "/broker/topics/$run.live/produce?partition=
 wait $poll
 same 'a long poll ends when a record comes' one "$(jq -r '.messages[0].value' "$work/poll")"
 until_grep '^id: *2' "$work/tail"; sleep 0.2
-same 'a tail follows, in order' '0 1 2' "$(sed -n 's/^id: *\([0-9]\)/\1/p' "$work/tail" | uniq | tr '\n' ' ' | sed 's/ $//')"
+same 'a tail follows, in order' '0 1 2' "$(sed -n 's/^id: *\([0-9][0-9]*\).*/\1/p' "$work/tail" | uniq | tr '\n' ' ' | sed 's/ $//')"
 kill $tail 2>/dev/null; wait $tail 2>/dev/null
 
 # Retention.

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from ayder import Ayder, AyderError
+from ayder import Ayder, AyderError, _streams
 
 
 def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
@@ -21,6 +21,23 @@ def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
         with pytest.raises(AyderError, match="timed_out"):
             next(stream)
         assert list(stream) == []
+
+
+def test_a_tail_resumes_with_the_origin_of_its_last_id(ayder, monkeypatch):
+    ids = []
+
+    async def follow(_cluster, _path, last_id):
+        record = '{"partition":1,"offset":4,"timestamp_ms":1,"value_b64":""}'
+        yield [{"event": "position", "id": "0:2,1:4:kqzvma.5"}, {"data": record}]
+        ids.append(last_id())
+        end = b'id: 0:3\nevent: end\ndata: {"last_event_id":"0:3:kqzvma.5"}'
+        yield [_streams._event_of(end)]
+        ids.append(last_id())
+
+    monkeypatch.setattr(_streams, "follow", follow)
+
+    assert [message.offset for message in ayder.tail("t")] == [4]
+    assert ids == ["0:2,1:5:kqzvma.5", "0:3:kqzvma.5"]
 
 
 def test_a_timeout_ends_a_tail_that_has_records_left(ayder, name):

@@ -68,7 +68,7 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
   });
 
   test("ends tails, watches, long polls and waiting leases", async () => {
-    expect(await waiting.tail).toMatch(/first.*id: 0\nevent: end\n.*not_ready/s);
+    expect(await waiting.tail).toMatch(/first.*id: 0:\S+\nevent: end\n.*not_ready/s);
     for (const stream of [waiting.missing, waiting.watch])
       expect(await stream).toContain("not_ready");
     expect(await waiting.lines).toBe("cut");

@@ -69,10 +69,9 @@ const sendEvent = (cluster: Cluster, id: string) =>
   });
 
 async function dueTimes(cluster: Cluster): Promise<number[]> {
-  const reply = await (await cluster.leader()).ask(
-    "/broker/consume/ticks/reader/0?offset=0&limit=10000",
-  );
-  return (await reply.json()).messages.map(({ event_time_ms }) => event_time_ms);
+  const reply = await (await cluster.leader()).ask("/broker/tail/ticks/0?until=end");
+  const lines = (await reply.text()).split("\n").filter(Boolean);
+  return lines.map((line) => JSON.parse(line).event_time_ms);
 }
 
 const release = RELEASES.at(-1);

@@ -67,6 +67,23 @@ function cutting(times: number, blocks: number, between?: () => Promise<unknown>
   });
 }
 
+test("a wide tail that is cut between two ids reads all of a new topic of its name", async () => {
+  const fill = async (word: string, count: number) => {
+    await ayder.topics.create("renewed", { partitions: 40 });
+    await Promise.all(
+      range(count).map((n) => ayder.produce("renewed", word + n, { partition: 0 })),
+    );
+  };
+  await fill("old", 3);
+  const client = cutting(1, 3, () => ayder.topics.delete("renewed").then(() => fill("new", 4)));
+
+  const texts = [];
+  for await (const message of client.tail("renewed", { from: "earliest" }))
+    if (texts.push(message.text()) === 6 || message.text() === "new3") break;
+
+  expect(texts).toEqual(["old0", "old1", "new0", "new1", "new2", "new3"]);
+});
+
 describe("produce", () => {
   test("stores bytes, text and JSON unchanged, with key and headers", async () => {
     const text = '\ufeff"é"\n😀';

@@ -170,7 +170,13 @@ describe.each(["0", "2"])("with %s HTTP threads", (threads) => {
           await readUntil(await get(path), (seen) => seen.includes("\n\n")),
         )?.[1] ?? "",
       );
-    expect(ids).toEqual(["0:1,1:0", "0", "-1", "-1", expect.stringMatching(/^\d+$/)]);
+    expect(ids.map((id) => id.split(/:[a-z]/)[0])).toEqual([
+      "0:1,1:0",
+      "0",
+      "-1",
+      "-1",
+      expect.stringMatching(/^\d+$/),
+    ]);
     for (const place of ["s/produce?partition=0", "s/produce?partition=1", "new/produce"])
       await send(`/broker/topics/${place}`, "gap");
     await send("/kv/s/gap", "x", {}, "PUT");

@@ -290,6 +290,7 @@ export function keyTests(client: () => ContractClient): void {
         ],
         count: 1,
         next_after: null,
+        last_event_id: expect.stringMatching(/^\d+:[a-z]+$/),
         batch_id: expect.any(Number),
       });
       expect((await client().call("GET", `/kv/${freshName("none")}`)).json.keys).toEqual([]);

@@ -13,7 +13,7 @@ export function tailTests(client: () => ContractClient): void {
     });
 
   describe("tail", () => {
-    test("events have the offset as id and the record as data", async () => {
+    test("events have the offset in their id and the record as data", async () => {
       const topic = await client().topic();
       await client().produce(topic, "a", "b\nc");
 
@@ -22,9 +22,9 @@ export function tailTests(client: () => ContractClient): void {
 
       expect(response.headers.get("content-type")).toBe("text/event-stream");
       expect(text).toMatch(
-        /^id: 0\ndata: \{"offset":0,"partition":0,"timestamp_ms":\d+,"value":"a"\}\n\n/m,
+        /^id: 0:\S+\ndata: \{"offset":0,"partition":0,"timestamp_ms":\d+,"value":"a"\}\n\n/m,
       );
-      expect(text).toMatch(/^id: 1\ndata: \{.*"value":"b\\nc"\}\n\n/m);
+      expect(text).toMatch(/^id: 1:\S+\ndata: \{.*"value":"b\\nc"\}\n\n/m);
     });
 
     test("a tail continues with later records", async () => {
@@ -36,7 +36,7 @@ export function tailTests(client: () => ContractClient): void {
       await client().produce(topic, "later");
       const text = await reading;
 
-      expect(text).toContain("id: 1\n");
+      expect(text).toContain("id: 1:");
       expect(text).not.toContain("before");
     });
 
@@ -47,7 +47,7 @@ export function tailTests(client: () => ContractClient): void {
       const response = await open(topic, "offset=0", { "last-event-id": "1" });
       const text = await readUntil(response, (seen) => seen.includes("id: 2"));
 
-      expect(text).not.toContain("id: 1\n");
+      expect(text).not.toContain("id: 1:");
     });
 
     test("NDJSON has one record per line", async () => {
@@ -119,7 +119,7 @@ export function tailTests(client: () => ContractClient): void {
 
       expect(refusal.first_offset).toBe(2);
       const response = await open(topic, "offset=1");
-      expect(await readUntil(response, (seen) => seen.includes("data: "))).toContain("id: 2\n");
+      expect(await readUntil(response, (seen) => seen.includes("data: "))).toContain("id: 2:");
     });
 
     test("a tail ends with an event when the topic is deleted", async () => {

@@ -250,7 +250,7 @@ export function wholeTopicTests(client: () => ContractClient): void {
       fetch(`${client().url}/broker/tail/${topic}?${query}`, {
         headers: { authorization: "Bearer dev", ...headers },
       });
-    const idsOf = (text: string) => [...text.matchAll(/^id: (.*)$/gm)].map(([, id]) => id);
+    const idsOf = (text: string) => [...text.matchAll(/^id: (.*):[a-z].*$/gm)].map(([, id]) => id);
 
     test("continues after a reconnect with the id of the last event", async () => {
       const topic = await client().topic(3);
@@ -273,10 +273,11 @@ export function wholeTopicTests(client: () => ContractClient): void {
     test("has one id per chunk when there are many partitions", async () => {
       const topic = await client().topic(100);
       await write(topic, 5, 99);
-      const text = await readUntil(await open(topic, "offset=0"), (seen) => seen.includes("id: "));
+      const text = await readUntil(await open(topic, "offset=0"), (seen) => idsOf(seen).length > 1);
 
-      expect(idsOf(text)).toHaveLength(1);
-      const resumed = await open(topic, "", { "last-event-id": idsOf(text)[0] ?? "" });
+      // The first one tells where the stream begins.
+      expect(idsOf(text)).toHaveLength(2);
+      const resumed = await open(topic, "", { "last-event-id": idsOf(text)[1] ?? "" });
       const reading = readUntil(resumed, (seen) => /data: .*id: /s.test(seen));
       await write(topic, 5);
       expect((await reading).match(/"offset":\d+,"partition":\d+/g)).toEqual([

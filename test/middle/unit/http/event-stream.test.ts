@@ -60,7 +60,7 @@ test.each(["is opening", "has opened"])(
 
     const text = await eventsOf(node, "/broker/tail/t/0?offset=1");
 
-    expect(text).toEndWith('id: 0\nevent: end\ndata: {"reason":"not_ready"}\n\n');
+    expect(text).toMatch(/id: 0:\S+\nevent: end\ndata: \{"reason":"not_ready"\}\n\n$/);
   },
 );
 
@@ -94,6 +94,7 @@ test("a watch from the start gives no id to resume at before ready", async () =>
   const text = await eventsOf(node, "/kv/n?watch=1&from=start");
 
   expect(text.match(/^(?:event: \w+|id:)/gm)).toEqual([
+    "event: reset",
     "event: put",
     "event: put",
     "event: ready",

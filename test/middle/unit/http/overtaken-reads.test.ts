@@ -123,7 +123,9 @@ test("a tail since a time does not use the offsets of a deleted topic in its suc
   });
   const first = await reply.body?.getReader().read();
 
-  expect(Buffer.from(first?.value ?? []).toString()).toStartWith(": open\nid: -1\n");
+  expect(Buffer.from(first?.value ?? []).toString()).toStartWith(
+    ": open\nevent: position\nid: -1:",
+  );
 });
 
 test.each([

@@ -97,7 +97,7 @@ test("the threads start when several writes wait, and no write is refused or los
 
   expect(node.broker.records.range(1, 0).nextOffset).toBe(sent);
   // A streamed reply that was opened before the node started its HTTP threads must continue.
-  const last = `id: ${sent - 1}\n`;
+  const last = `id: ${sent - 1}:`;
   let seen = "";
   for await (const piece of tail.body ?? []) {
     seen = (seen + Buffer.from(piece).toString()).slice(-1000);

@@ -19,5 +19,5 @@ test("each change comes once and in order, and only the last of an entry has an 
   }
 
   expect(text.match(/k\d+/g)).toEqual(keys);
-  expect(text.match(/(?<=id: \d+\ndata: \{"key":")k\d+/g)).toEqual(["k499", "k1199"]);
+  expect(text.match(/(?<=id: \S+\ndata: \{"key":")k\d+/g)).toEqual(["k499", "k1199"]);
 });

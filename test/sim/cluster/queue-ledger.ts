@@ -92,6 +92,8 @@ export class QueueLedger {
   ) => void)[] = [];
   readonly #timeOf: (index: number) => number;
   readonly #outageIndex: () => number;
+  /** By the tag of a lease, the index of the entry that has granted it. */
+  readonly #grantIndexes = new Map<number, number>();
 
   /**
    * @param timeOf Returns the timestamp of the log entry at an index.
@@ -265,7 +267,8 @@ export class QueueLedger {
 
   /** Whether a job's last worker may still have it: its lease lasts, or has seen an outage. */
   #mayHold({ leasedUntilMs, tag }: TrackedJob, nowMs: number): boolean {
-    return leasedUntilMs > nowMs || (leasedUntilMs > 0 && this.#outageIndex() >= tag);
+    const grantIndex = this.#grantIndexes.get(tag) ?? Infinity;
+    return leasedUntilMs > nowMs || (leasedUntilMs > 0 && this.#outageIndex() >= grantIndex);
   }
 
   #held(
@@ -290,6 +293,7 @@ export class QueueLedger {
       const key = queue.topic.partitions[partition]?.records[offset]?.produce.key?.toBase64() ?? "";
       claim(!queue.paused.has("") && !queue.paused.has(key), `${what} is handed out in a pause`);
       queue.startedMs.set(`${partition}/${offset}`, timestampMs);
+      this.#grantIndexes.set(tag, index);
       this.#leases.add(`${queue.id} ${partition}.${offset}.${attempts}.${tag.toString(16)}`);
       return;
     }

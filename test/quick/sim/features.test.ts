@@ -65,6 +65,7 @@ const DRAWS: Record<string, number> = {
   timeArchives: cluster.sorting,
   deletionMarks: cluster.retention,
   groupStarts: cluster.groups,
+  positionOrigins: listeners.live,
   lossyQueues: cluster.queues,
   packedRecordsBound: cluster.bucket,
   // Only `ayder repair` writes it, for a stopped node. Every seed of its property test repairs.

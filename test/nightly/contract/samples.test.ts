@@ -134,6 +134,7 @@ const VOLATILE = new Set([
   "earlier_bytes",
   "state_hash",
   "cluster_id",
+  "last_event_id",
   "source_id",
   "load_ms",
   "run_ms",

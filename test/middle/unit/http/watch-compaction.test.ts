@@ -35,7 +35,7 @@ test("a position before the log's start is good if the namespace has not changed
   let text = "";
   for await (const piece of reply.body!) {
     text += Buffer.from(piece).toString();
-    if (text.includes("event: ")) break;
+    if (text.includes("event: put")) break;
   }
   expect(text).toContain(`"value":"${btoa("new")}"`);
 });

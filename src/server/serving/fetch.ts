@@ -156,6 +156,7 @@ function pollTopic<T>(
     const wake = (onTopic: () => void) => services.broker.onTopic(request.topic, onTopic);
     return wait(services, poll, nothing, poll.endMs, wake) ?? poll.answer(undefined);
   }
+  topic.isGroupPage = (request.offset ?? request.offsets ?? request.sinceMs) === undefined;
   if ((known ?? request.offset ?? request.offsets) === undefined)
     services.broker.newReaders.note(topic.id, request.group);
   if (request.joining !== undefined) return pollAsMember(services, poll, topic, request.joining);

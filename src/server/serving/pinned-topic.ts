@@ -62,6 +62,8 @@ export class PinnedTopic implements TopicView {
   readonly id: number;
   readonly name: string;
   readonly mode: TopicView["mode"];
+  /** Whether its reads make a page from a group's position. Any other read may serve any group: see `GivenPages`. */
+  isGroupPage = false;
   readonly #node: Holder;
   readonly #broker: Broker;
   readonly #topic: TopicView;
@@ -124,6 +126,7 @@ export class PinnedTopic implements TopicView {
   }: PinnedRead): RecordBatch | Promise<RecordBatch> {
     const { refusal, id: topicId } = this;
     if (refusal !== undefined) return Promise.reject(new Overtaken(refusal));
+    this.#noteRead(partition, offset + maxRecords);
     const batch = this.#broker.records.read({
       topicId,
       partition,
@@ -161,6 +164,8 @@ export class PinnedTopic implements TopicView {
     };
     if (topics.some(({ refusal }) => refusal !== undefined))
       return checked({ batches: [], passedBytes: 0 });
+    for (const { topic, partition, offset, maxRecords } of reads)
+      topic.#noteRead(partition, offset + maxRecords);
     const requests = reads.map(
       ({ topic, partition, offset, maxRecords, maxBytes, includesOpen, keepsBatch }) => ({
         topicId: topic.id,
@@ -208,6 +213,13 @@ export class PinnedTopic implements TopicView {
   /** See `Broker.onRecords`. */
   onRecords(partition: number, offset: number, wake: () => void): () => void {
     return this.#broker.onRecords(this.id, partition, offset, wake);
+  }
+
+  #noteRead(partition: number, endOffset: number): void {
+    if (this.isGroupPage) return;
+    const { givenPages, records } = this.#broker;
+    const writtenOffset = records.writtenOffset(this.id, partition);
+    givenPages.noteOtherRead(this.id, partition, Math.min(endOffset, writtenOffset));
   }
 
   #checked<T>(value: T): T {

@@ -47,6 +47,15 @@ test("a commit and a transaction are refused, and the group loses no record", as
   await client.refused(commit(6), "invalid_parameter");
 });
 
+test("another group's page, and a read of earlier records, are no doubt", async () => {
+  const { topic, read, commit } = await backlog();
+  await read("?limit=3");
+  await client.get(`/broker/consume/${topic}/other`);
+  await client.get(`/broker/topics/${topic}/messages/0/2`);
+
+  await client.refused(commit(3), "invalid_parameter");
+});
+
 test("a member is refused too", async () => {
   const { read, commit } = await backlog();
   const { generation } = await read("?limit=3&member=m");
@@ -56,6 +65,13 @@ test("a member is refused too", async () => {
 
 test.each([
   ["a later page has the record", ({ read }) => read("/0?offset=3&limit=1")],
+  ["a tail has read it", ({ topic }) => client.get(`/broker/tail/${topic}/0?offset=0&until=end`)],
+  ["SQL has read it", ({ topic }) => client.post("/broker/sql", { sql: `from "${topic}"` })],
+  ["it was looked up", ({ topic }) => client.get(`/broker/topics/${topic}/messages/0/3`)],
+  [
+    "it was read by its offset under another name",
+    ({ topic }) => client.get(`/broker/consume/${topic}/other/0?offset=2&limit=2`),
+  ],
   ["the page is committed", ({ commit }) => commit(2)],
   [
     "a query of the group has read the record",

@@ -2,8 +2,9 @@
 // The leader remembers in memory how far each group has got in each partition.
 //
 // The commit of a record that the group has got must never be refused, so any doubt accepts. A group may have got a record
-// without this table knowing it: from another node, from a query, or before the table began. The table therefore judges only
-// records that were appended since it began, and partitions in which the group has committed since.
+// without this table knowing it: from another node, or before the table began. The table therefore judges only records that were
+// appended since it began, and partitions in which the group has committed since. And a read that does not start at a group's
+// position, such as a tail or SQL, may be any group's: what it has read is not judged.
 
 import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import type { Membership } from "../../../base/model/cluster.ts";
@@ -36,6 +37,8 @@ interface GivenTopic {
   /** The log time since which the table knows what the groups of the topic have got. */
   readonly sinceMs: number;
   readonly groups: Map<string, Map<number, Given>>;
+  /** By partition, the offset up to which records were read in another way than from a group's position. */
+  readonly readEnds: Map<number, number>;
   bytes: number;
 }
 
@@ -79,6 +82,15 @@ export class GivenPages {
     }
   }
 
+  /** Notes a read that may be any group's, of the records below `endOffset`. */
+  noteOtherRead(topicId: number, partition: number, endOffset: number): void {
+    if (!this.#prepare(topicId)) return;
+    const topic = this.#topics.get(topicId) ?? this.#addTopic(topicId, this.#sinceMs);
+    const known = topic.readEnds.get(partition);
+    if (known === undefined) this.#count(topic, PARTITION_OVERHEAD_BYTES);
+    topic.readEnds.set(partition, Math.max(known ?? 0, endOffset));
+  }
+
   /** Notes that a group has committed over HTTP. */
   committed(topicId: number, group: string, partition: number): void {
     if (this.#prepare(topicId)) this.#givenOf(topicId, group, partition).hasCommitted = true;
@@ -102,7 +114,8 @@ export class GivenPages {
     const known = this.#topics.get(topic.id);
     const given = known?.groups.get(group)?.get(partition);
     if (known === undefined || given?.nextOffset !== offset) return undefined;
-    if (given.truncatedMs === undefined) return undefined;
+    if (given.truncatedMs === undefined || offset < (known.readEnds.get(partition) ?? 0))
+      return undefined;
     const isOnlySource = member !== undefined || this.#replica.membership.members.length === 1;
     const isKnown = given.hasCommitted || given.truncatedMs > known.sinceMs;
     const isOpen = this.#commits.floor(topic.id, partition, encodeText(group)) < offset - 1;
@@ -137,9 +150,9 @@ export class GivenPages {
   }
 
   #addTopic(topicId: number, sinceMs: number): GivenTopic {
-    const topic = { sinceMs, groups: new Map(), bytes: 0 };
+    const topic = { sinceMs, groups: new Map(), readEnds: new Map(), bytes: 0 };
     this.#topics.set(topicId, topic);
-    this.#count(topic, MAP_OVERHEAD_BYTES);
+    this.#count(topic, 2 * MAP_OVERHEAD_BYTES);
     return topic;
   }
 

@@ -8,6 +8,7 @@ import { type Fields, type Mark, markOf, type Value } from "./compare.ts";
 import type { JoinSpec, SidePlan } from "./join-plan.ts";
 import type { StreamRecord } from "./record.ts";
 import { type Place, RecordSet, type SavedSet } from "./record-set.ts";
+import { addStep, newestBelow, type TimeStep } from "./time-steps.ts";
 
 /** Before every time. Unlike infinity, it survives JSON. */
 export const NO_TIME = -1e18;
@@ -53,6 +54,8 @@ interface Part {
   /** The first record that this round has let go of, and that a record of the next round can match. */
   keptFrom: number;
   newestMs: number;
+  /** Earlier values of `newestMs`, since retention may delete only the older of the kept records. */
+  steps?: TimeStep[] | undefined;
   /** As the input had it when the round began; undefined between two rounds. */
   hasHidden?: boolean | undefined;
 }
@@ -143,8 +146,10 @@ export class Side {
     this.#isWhole = saved?.isWhole ?? input.isWhole;
     this.#starts = input.parts.map(({ position }) => position);
     const first = { knownTo: 0, oldTo: 0, keptFrom: NO_OFFSET, newestMs: NO_TIME };
-    for (const [i, { partition, hasHidden }] of input.parts.entries())
-      this.#parts[partition] = { hasHidden, ...(saved?.parts[i] ?? first) };
+    for (const [i, { partition, hasHidden }] of input.parts.entries()) {
+      const part: Part = saved?.parts[i] ?? first;
+      this.#parts[partition] = { hasHidden, ...part, steps: part.steps?.slice() };
+    }
     const start = { newestMs: NO_TIME, reachedMs: NO_TIME, lead: 0, leadMs: NO_TIME };
     this.progress = { ...(saved?.progress ?? start) };
     this.#closed = new RecordSet(saved?.closed);
@@ -154,7 +159,9 @@ export class Side {
     if (saved?.unseen) plan.missing.keepOnly(saved.unseen);
     this.#lost = page?.expired && saved?.lost;
     for (const expired of page?.expired ?? []) {
-      const timeMs = this.#part(expired.partition).newestMs;
+      const { steps = [], newestMs } = this.#part(expired.partition);
+      const start = input.parts.find(({ partition }) => partition === expired.partition)?.position;
+      const timeMs = newestBelow(steps, start ?? Infinity) ?? newestMs;
       if (timeMs > (this.#lost?.timeMs ?? NO_TIME)) this.#lost = { ...expired, timeMs };
     }
   }
@@ -276,9 +283,11 @@ export class Side {
       const knownTo = Math.max(part.knownTo, position);
       open[partition] = openFrom[i] as number;
       needed[partition] = Math.min(openFrom[i] as number, part.keptFrom);
+      const steps = part.steps?.filter(([offset]) => offset > (needed[partition] as number));
       return {
         ...part,
         knownTo,
+        steps: steps?.length ? steps : undefined,
         ...(isEnd && { oldTo: knownTo, keptFrom: NO_OFFSET, hasHidden: undefined }),
       };
     });
@@ -335,7 +344,7 @@ export class Side {
   #isLate(part: Part, place: Place, timeMs: number): boolean {
     const { progress } = this;
     if (timeMs > progress.newestMs) progress.newestMs = timeMs;
-    if (timeMs > part.newestMs) part.newestMs = timeMs;
+    if (timeMs > part.newestMs) this.#advance(part, place.offset, timeMs);
     if (timeMs > this.other.progress.newestMs)
       progress.leadMs = progress.lead++ === 0 ? timeMs : Math.min(progress.leadMs, timeMs);
     else if (progress.lead > 0) progress.lead -= 1;
@@ -343,6 +352,16 @@ export class Side {
     this.late += 1;
     if (this.#isPaged) this.#late.add(place);
     return true;
+  }
+
+  /** Raises the newest time of a partition. Times within one window share a step. */
+  #advance(part: Part, offset: number, timeMs: number): void {
+    const { newestMs } = part;
+    part.newestMs = timeMs;
+    if (!this.#isPaged || newestMs === NO_TIME) return;
+    part.steps ??= [];
+    const stepMs = part.steps.at(-1)?.[1] ?? NO_TIME;
+    if (timeMs - stepMs > this.#spec.size_ms) addStep(part.steps, [offset, newestMs]);
   }
 
   /** The time before which a record is late, in a partition that has reached `ownMs`. */

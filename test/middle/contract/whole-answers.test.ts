@@ -222,6 +222,32 @@ test.each([
     expect((await pagesOf(body, from))[0].rows.map(({ key }) => key)).toEqual(["2"]);
 });
 
+test.each([
+  [9000, { status: 200, json: { rows: [{ key: "2" }] } }],
+  [1005, { status: 410 }],
+])(
+  "a live join judges a record at %d by the expired times, not by later ones",
+  async (ts, reply) => {
+    const [left, right] = [
+      await topicOf([{ id: 1, ts: 1000, text: "x".repeat(1000) }]),
+      await topicOf([{ id: 1, ts: 1000 }]),
+    ];
+    const window = { size_ms: 10, allowed_lateness_ms: 10, left_field: "ts", right_field: "ts" };
+    const body = joinOf(left, right, { window });
+    const [first] = await pagesOf(body);
+    await store(left, [{ id: 2, ts: 9000 }]);
+    const [{ cursor }] = await pagesOf(body, first.cursor);
+    await client.post("/broker/retention", { topic: left, max_bytes: 400 });
+    await waitUntil(
+      "retention has deleted the first record",
+      async () => (await query({ source: { topic: left } })).json.rows?.length === 1,
+    );
+    await store(right, [{ id: 2, ts }]);
+
+    expect(await join({ ...body, cursor })).toMatchObject(reply);
+  },
+);
+
 test("a live join is refused once a new record could have matched an expired one", async () => {
   const [left, right] = [await topicOf(numbered(2)), await topicOf(numbered(1))];
   const body = joinOf(left, right, { window: { size_ms: 3_600_000 } });

@@ -1,13 +1,13 @@
 // Restores the work queues of a topic. Each is paused before the first record is stored, and resumed only when its settled
 // jobs are discarded. So no worker gets a finished job, wherever the command is interrupted, and each step can be repeated.
 
-import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { hash32 } from "../../base/lib/codecs/checksum.ts";
 import { shownSettings } from "../../base/model/shown-queue.ts";
 import type { StoredRecord } from "../../engine/log/mod.ts";
 import type { Queue } from "../../engine/topics/mod.ts";
 import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { groupPath } from "./commands/lookups.ts";
+import { type DeadLetters, headerOf } from "./restore-letters.ts";
 import { inParallel, type RestoreTarget } from "./restore-target.ts";
 import { refusalOf } from "./sender.ts";
 
@@ -36,6 +36,7 @@ class Tally {
 
 /** The restore of one queue. */
 export class QueueRestore {
+  readonly letters: DeadLetters;
   readonly #queue: Queue;
   readonly #target: RestoreTarget;
   readonly #path: string;
@@ -47,7 +48,8 @@ export class QueueRestore {
   #stage: "paused" | "running" | "refused" = "paused";
 
   /** @param queue Its state in the backup. */
-  constructor(queue: Queue, target: RestoreTarget) {
+  constructor(queue: Queue, letters: DeadLetters, target: RestoreTarget) {
+    this.letters = letters;
     this.#queue = queue;
     this.#target = target;
     this.#path = groupPath(target.topic, queue.group);
@@ -159,11 +161,7 @@ function isUnfinished(queue: Queue, record: StoredRecord): boolean {
 
 /** A redrive addresses its copy of a job by the record's place, which a restore may change. */
 function isCopyForOther({ topicName, group }: Queue, record: StoredRecord): boolean {
-  const textOf = (name: string): string => {
-    const value = record.headers.find((one) => decodeText(one.name) === name)?.value;
-    return value ? decodeText(value) : "";
-  };
-  if (textOf("redriven_offset") !== `${record.offset}`) return false;
-  const [to, place] = [textOf("redriven_to"), `${topicName}/${record.partition}/`];
+  if (headerOf(record, "redriven_offset") !== `${record.offset}`) return false;
+  const [to, place] = [headerOf(record, "redriven_to"), `${topicName}/${record.partition}/`];
   return to.startsWith(place) && to !== place + group;
 }

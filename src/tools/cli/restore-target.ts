@@ -3,6 +3,8 @@
 import { type Ask, bodyOf, type Connection } from "./connection.ts";
 import { NodeUnavailable } from "./node-client.ts";
 
+/** The consumer group under which a topic restore reads records. No offset is committed for the group. */
+export const READER = "ayder.restore";
 /** So many small requests share the entries of the log. */
 const PARALLEL_MAX = 32;
 

@@ -25,9 +25,10 @@ import { type Ask, Connection } from "./connection.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
+import { DeadLetters } from "./restore-letters.ts";
 import { QueueRestore } from "./restore-queues.ts";
 import { SchedulesRestore } from "./restore-schedules.ts";
-import { RestoreTarget } from "./restore-target.ts";
+import { READER, RestoreTarget } from "./restore-target.ts";
 import { isLarge, type Outgoing, refusalOf, Sender } from "./sender.ts";
 import type { Output } from "./terminal.ts";
 import { tokenOf } from "./token.ts";
@@ -37,8 +38,6 @@ const DEFAULT_VALUE_BYTES = 1 << 20;
 const DEFAULT_AHEAD_MS = 3_600_000;
 const SEALED_MODE = 0;
 const PROGRESS_MS = 200;
-/** The consumer group under which a topic restore reads the last record of a partition. No offset is committed for the group. */
-const READER = "ayder.restore";
 const JOB_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND.topicCreated,
   COMMAND.topicDeleted,
@@ -68,7 +67,10 @@ export async function restoreTopic(
   const target = new Target(connection, url, as);
   const jobs = new RestoreTarget(connection, as);
   const topicId = state.byName(name)?.id ?? 0;
-  const queues = Array.from(state.queues.all(topicId), (queue) => new QueueRestore(queue, jobs));
+  const queues = Array.from(state.queues.all(topicId), (queue) => {
+    const letters = new DeadLetters(queue, state, (other) => storedTopic(file, shelf, other));
+    return new QueueRestore(queue, letters, jobs);
+  });
   const schedules = new SchedulesRestore(state, topicId, jobs);
   const { partitioner = UNNAMED_PARTITIONER, replicas, ...settings } = topic.settings;
   const shape = { partitions, partitioner, replication_factor: replicas && Number(replicas) };
@@ -99,6 +101,8 @@ export async function restoreTopic(
   await target.configure(settings);
   let settled = 0;
   for (const queue of queues) if (await queue.settle()) settled += 1;
+  const command = `ayder restore ${file} ${url.origin}${earlier ? ` --earlier ${earlier}` : ""} --topic`;
+  for (const { letters } of queues) await letters.check(jobs, command);
   await schedules.set();
   for (const queue of queues) await queue.resume();
   // Beside the original, a copy's schedules would do all their work a second time.

@@ -49,8 +49,8 @@ async function start(env = {}) {
       expect((await runCommand(["backup", node.url, file])).code).toBe(0);
       await send("DELETE", "/topics/t");
     },
-    restore: (more: readonly string[] = [], url = node.url) =>
-      runCommand(["restore", file, url, "--topic", "t", "--json", ...more]),
+    restore: (more: readonly string[] = [], url = node.url, topic = "t") =>
+      runCommand(["restore", file, url, "--topic", topic, "--json", ...more]),
     [Symbol.asyncDispose]: () => node[Symbol.asyncDispose](),
   };
 }
@@ -182,4 +182,23 @@ test("what cannot be restored is named, and the exit status is 3", async () => {
   expect([code, JSON.parse(out).ok]).toEqual([3, false]);
   expect(err).toMatch(/1 dead jobs that the queue q kept.* at 0:0\n.*the wait of 1 jobs.* at 0:1/);
   expect(await node.drain("q")).toEqual([1]);
+});
+
+test("dead letters are named until the cluster has them", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.add([0, 1, 2]);
+  await node.settle("q", { reject: (await node.lease("q")).map(({ lease }) => ({ lease })) });
+  await node.send("POST", "/groups/t/q/redrive", { partition: 0, offset: 1 });
+  expect(await node.drain("q")).toEqual([1]);
+  await node.backUpAndDelete();
+  await node.send("DELETE", "/topics/t.dead");
+
+  const { code, err } = await node.restore();
+
+  expect(code).toBe(3);
+  expect(err).toMatch(/2 dead jobs of the queue q.*ayder restore \S+ \S+ --topic t\.dead/);
+  await node.restore([], node.url, "t.dead");
+  expect((await node.restore()).code).toBe(0);
+  expect((await node.restore(["--as", "copy"])).code).toBe(3);
 });

@@ -54,6 +54,11 @@ export class DeadLetters {
       this.#unreadable = Math.max(0, count - this.#places.size);
   }
 
+  /** The places at which a redrive of these letters can put a job back. */
+  get places(): IteratorObject<JobPlace> {
+    return this.#places.values();
+  }
+
   /** Names the letters that the restored queue lacks. @param command Restores the topic whose name follows it. */
   async check(target: RestoreTarget, command: string): Promise<void> {
     const { group, topicName, settings } = this.#queue;

@@ -1,5 +1,8 @@
 // Restores the work queues of a topic. Each is paused before the first record is stored, and resumed only when its settled
 // jobs are discarded. So no worker gets a finished job, wherever the command is interrupted, and each step can be repeated.
+//
+// A queue that is running when the topic has all records may be from an earlier run or from anybody else. It gets the same
+// discards, and what they find shows which it was.
 
 import { hash32 } from "../../base/lib/codecs/checksum.ts";
 import { shownSettings } from "../../base/model/shown-queue.ts";
@@ -7,12 +10,14 @@ import type { StoredRecord } from "../../engine/log/mod.ts";
 import type { Queue } from "../../engine/topics/mod.ts";
 import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { groupPath } from "./commands/lookups.ts";
-import { type DeadLetters, headerOf } from "./restore-letters.ts";
+import { type DeadLetters, headerOf, type JobPlace } from "./restore-letters.ts";
 import { inParallel, type RestoreTarget } from "./restore-target.ts";
 import { refusalOf } from "./sender.ts";
 
 const DISCARDED_MAX = 10_000;
 const PLACES_SHOWN_MAX = 10;
+/** The counts of a queue that together cover every job that it has had and that nobody has discarded. */
+const COUNTS = ["ready", "leased", "delayed", "done", "merged", "dead", "forgotten"] as const;
 
 /** Consecutive offsets of the restored topic. */
 interface Range {
@@ -44,7 +49,13 @@ export class QueueRestore {
   readonly #settled = new Map<number, Range[]>();
   readonly #dead = new Tally();
   readonly #early = new Tally();
-  /** `running`: an earlier run has completed the queue. */
+  /** The places of dead jobs that are not discarded, because a redrive may have brought them back since an earlier run. */
+  #spared: ReadonlySet<string> = new Set();
+  readonly #sparedJobs: JobPlace[] = [];
+  #unfinishedCount = 0;
+  #discardedCount = 0;
+  #wasFound = false;
+  /** `running`: workers have had the queue with all records, and it is not paused now. */
   #stage: "paused" | "running" | "refused" = "paused";
 
   /** @param queue Its state in the backup. */
@@ -56,7 +67,7 @@ export class QueueRestore {
   }
 
   /**
-   * Creates the queue unless a worker or an earlier run has, and pauses it.
+   * Creates the queue unless a worker or an earlier run has, and pauses it unless it is running with all records.
    * @param hasRecords Whether an earlier run has stored all records.
    */
   async open(hasRecords: boolean): Promise<void> {
@@ -70,9 +81,13 @@ export class QueueRestore {
         /not_found$/.test(String(refusalOf(error)["error"])) ? undefined : Promise.reject(error),
       );
       if (found?.paused === undefined) await put(this.#path, body);
-      // A redrive may since have brought back a job that is settled in the backup.
-      if (hasRecords && found?.paused === false) this.#stage = "running";
-      else await ask(`${this.#path}/pause`, {});
+      else this.#wasFound = true;
+      const isRunning = hasRecords && found?.paused === false;
+      if (isRunning || (hasRecords && this.#wasFound && settings.isPaused))
+        this.#spared = new Set(this.letters.places.map(nameOf));
+      // After a pause and an interruption, the next run would not spare the redriven jobs.
+      if (isRunning) this.#stage = "running";
+      if (!isRunning || settings.isPaused) await ask(`${this.#path}/pause`, {});
     });
     if (!isOpen) this.#stage = "refused";
   }
@@ -83,9 +98,14 @@ export class QueueRestore {
     const job = this.#queue.tracked.find(partition, record.offset);
     if (this.#queue.dead.find(partition, record.offset)) this.#dead.add(partition, offset);
     if (isUnfinished(this.#queue, record)) {
+      this.#unfinishedCount += 1;
       // The delay of a job that was never leased is in its record.
       if (job?.tag && job.leasedUntilMs === 0 && job.readyMs > Date.now())
         this.#early.add(partition, offset);
+      return;
+    }
+    if (this.#spared.size > 0 && this.#spared.has(nameOf({ partition, offset }))) {
+      this.#sparedJobs.push({ partition, offset });
       return;
     }
     const ranges = this.#settled.getOrInsertComputed(partition, () => []);
@@ -99,16 +119,15 @@ export class QueueRestore {
     const { group, settings } = this.#queue;
     const { leftOut, ask } = this.#target;
     if (this.#stage === "refused") return false;
-    const isSettled =
-      this.#stage === "running" ||
-      (await this.#target.attempt(
-        `the settled jobs of the queue ${group}, which stays paused`,
-        async () => {
-          for (const [partition, ranges] of this.#settled) await this.#discard(partition, ranges);
-          for (const key of settings.pausedKeys ?? [])
-            await ask(`${this.#path}/pause`, { key_b64: key });
-        },
-      ));
+    const isSettled = await this.#target.attempt(
+      `the settled jobs of the queue ${group}${this.#stage === "paused" ? ", which stays paused" : ""}`,
+      async () => {
+        for (const [partition, ranges] of this.#settled) await this.#discard(partition, ranges);
+        for (const key of settings.pausedKeys ?? [])
+          await ask(`${this.#path}/pause`, { key_b64: key });
+        if (this.#wasFound) await this.#compare();
+      },
+    );
     const [dead, early] = [this.#dead, this.#early];
     if (dead.count > 0)
       leftOut.push(
@@ -128,9 +147,39 @@ export class QueueRestore {
       await this.#target.ask(`${this.#path}/resume`, {});
   }
 
+  /** Names how a queue that this run has not created differs from the backup. */
+  async #compare(): Promise<void> {
+    const { group } = this.#queue;
+    const { leftOut, ask } = this.#target;
+    if (this.#stage === "running" && this.#discardedCount > 0)
+      leftOut.push(
+        `the pause of the queue ${group}: it was running with ${this.#discardedCount} jobs that were settled in the backup. They are discarded now, but workers may have run some jobs again`,
+      );
+    const revived = new Tally();
+    await inParallel(this.#sparedJobs.values(), async ({ partition, offset }) => {
+      const { state } = await ask<{ state: string }>(`${this.#path}/jobs/${partition}/${offset}`);
+      if (state !== "settled" && state !== "dead") revived.add(partition, offset);
+    });
+    if (revived.count > 0)
+      leftOut.push(
+        `the end of ${revived.count} jobs of the queue ${group} that were dead in the backup: they stay unfinished, because a redrive may have brought them back. Their records are at ${revived.places}`,
+      );
+    // A queue that was created with `"from":"latest"` has passed its jobs without counting them.
+    const counts = await ask<Readonly<Record<(typeof COUNTS)[number], number>>>(this.#path);
+    const lacking = COUNTS.reduce((rest, name) => rest - counts[name], this.#unfinishedCount);
+    if (lacking > 0)
+      leftOut.push(
+        `${lacking} unfinished jobs of the queue ${group}: it neither has them nor counts them as done. Unless they have run, delete the queue and run the command again`,
+      );
+  }
+
   async #discard(partition: number, ranges: readonly Range[]): Promise<void> {
-    const discard = (body: object): Promise<Wire.Discarded> =>
-      this.#target.ask(`${this.#path}/discard`, { state: "unsettled", ...body });
+    const discard = async (jobs: object): Promise<Wire.Discarded> => {
+      const body = { state: "unsettled", ...jobs };
+      const reply = await this.#target.ask<Wire.Discarded>(`${this.#path}/discard`, body);
+      this.#discardedCount += reply.discarded + reply.cancelled;
+      return reply;
+    };
     // A request takes either all jobs below an offset, or one job.
     const end = ranges[0]?.from === 0 ? ranges[0].to : 0;
     const ends = [...new Array<number>(partition).fill(0), end];
@@ -141,6 +190,8 @@ export class QueueRestore {
     );
   }
 }
+
+const nameOf = ({ partition, offset }: JobPlace): string => `${partition}:${offset}`;
 
 function* offsetsIn(ranges: readonly Range[]): Generator<number> {
   for (const { from, to } of ranges) for (let offset = from; offset < to; offset++) yield offset;

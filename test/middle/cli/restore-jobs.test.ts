@@ -202,3 +202,42 @@ test("dead letters are named until the cluster has them", async () => {
   expect((await node.restore()).code).toBe(0);
   expect((await node.restore(["--as", "copy"])).code).toBe(3);
 });
+
+test.each([
+  ["earliest", [3], /3 jobs that were settled in the backup/],
+  ["latest", [], /1 unfinished jobs of the queue q/],
+])(
+  "a queue that was created from the %s record is not taken for restored",
+  async (from, jobs, named) => {
+    await using node = await start();
+    await node.send("PUT", "/groups/t/q", { mode: "queue" });
+    await node.add([0, 1, 2]);
+    await node.drain("q");
+    await node.add([3]);
+    await node.backUpAndDelete();
+    await node.restore();
+    await node.send("DELETE", "/groups/t/q");
+    await node.send("PUT", "/groups/t/q", { mode: "queue", from });
+
+    const { code, err } = await node.restore();
+
+    expect([code, await node.drain("q")]).toEqual([3, jobs]);
+    expect(err).toMatch(named);
+  },
+);
+
+test("a second run keeps a job that was redriven after the first", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.add([0, 1, 2]);
+  const [first, dead, last] = await node.lease("q");
+  await node.settle("q", { ack: [first?.lease, last?.lease], reject: [{ lease: dead?.lease }] });
+  await node.backUpAndDelete();
+  expect((await node.restore()).code).toBe(0);
+  await node.send("POST", "/groups/t/q/redrive", { partition: 0, offset: 1 });
+
+  const { code, err } = await node.restore();
+
+  expect([code, await node.drain("q")]).toEqual([3, [1]]);
+  expect(err).toMatch(/1 jobs of the queue q .* at 0:1/);
+});

@@ -38,7 +38,7 @@ const DEFAULT_VALUE_BYTES = 1 << 20;
 const DEFAULT_AHEAD_MS = 3_600_000;
 const SEALED_MODE = 0;
 const PROGRESS_MS = 200;
-const JOB_COMMANDS: ReadonlySet<number> = new Set([
+const NEEDED_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND.topicCreated,
   COMMAND.topicDeleted,
   COMMAND.queueSet,
@@ -46,7 +46,7 @@ const JOB_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND.queueAdvanced,
 ]);
 
-/** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records, also packed ones, or a part of a queue or a schedule is left out; throws when the topic is missing, or could not be restored completely. */
+/** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records, also packed ones, or a part of a group, a queue or a schedule is left out; throws when the topic is missing, or could not be restored completely. */
 export async function restoreTopic(
   given: Given<"restore">,
   url: URL,
@@ -60,7 +60,7 @@ export async function restoreTopic(
   using shelf = new BackupShelf(earlier ?? dirname(file));
   const state = new TopicsState();
   const topic = storedTopic(file, shelf, name, (command) => {
-    if (isOfJobs(command)) state.fold(command);
+    if (isNeeded(command)) state.fold(command);
   });
   const { partitions } = topic.metadata ?? { partitions: 0 };
   const connection = new Connection({ urls: [url], token, ca });
@@ -98,6 +98,7 @@ export async function restoreTopic(
   for (const name of new Set(positions.map(({ group }) => group)))
     if (!isLabel(name))
       output.complain(`Left out the group ${JSON.stringify(name)}: its name ${LABEL_RULE}`);
+  jobs.leftOut.push(...lossesOf(positions, state, topicId));
   await target.configure(settings);
   let settled = 0;
   for (const queue of queues) if (await queue.settle()) settled += 1;
@@ -172,11 +173,24 @@ function report(restored: Restored, json: boolean, output: Output): number {
   return isWhole ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
-/** Whether the state of queues and schedules needs a command. */
-function isOfJobs(command: CommandCursor): boolean {
-  if (!isKeyed(command.kind)) return isMessage(command.kind) || JOB_COMMANDS.has(command.kind);
+/** Names the groups that retention had passed. The restored topic begins at offset 0, so it cannot refuse them. */
+function lossesOf(
+  positions: readonly StoredPosition[],
+  state: TopicsState,
+  topicId: number,
+): string[] {
+  return positions.flatMap(({ group, partition, committedOffset }) => {
+    const lastLost = (state.deletionMarksOf(topicId, partition)?.expiredTo ?? 0) - 1;
+    if (committedOffset >= lastLost) return [];
+    return `the loss of the group ${group} in partition ${partition}: retention had deleted its unread offsets ${committedOffset + 1} to ${lastLost}. It reads on from the first restored record, without a 410`;
+  });
+}
+
+/** Whether the state of queues, schedules and deletions needs a command. */
+function isNeeded(command: CommandCursor): boolean {
+  if (!isKeyed(command.kind)) return isMessage(command.kind) || NEEDED_COMMANDS.has(command.kind);
   const table = keyedTableOf(command);
-  return isJobTable(table) || table === KEYED_TABLE.schedule;
+  return isJobTable(table) || table === KEYED_TABLE.schedule || table === KEYED_TABLE.deletionMarks;
 }
 
 function storedTopic(

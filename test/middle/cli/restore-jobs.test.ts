@@ -241,3 +241,25 @@ test("a second run keeps a job that was redriven after the first", async () => {
   expect([code, await node.drain("q")]).toEqual([3, [1]]);
   expect(err).toMatch(/1 jobs of the queue q .* at 0:1/);
 });
+
+test("a group that retention had passed is named, unlike one below a deletion on request", async () => {
+  await using node = await start();
+  await node.add([0, 1, 2]);
+  await node.send("POST", "/commit", { topic: "t", group: "behind", offsets: { 0: 1 } });
+  await node.send("POST", "/commit", { topic: "t", group: "level", offsets: { 0: 2 } });
+  await node.send("POST", "/retention", { topic: "t", ttl_ms: 1 });
+  await waitUntil("retention has passed the group", async () =>
+    Object.hasOwn(await node.send("GET", "/consume/t/behind/0"), "lost_from"),
+  );
+  await node.send("POST", "/retention", { topic: "t", ttl_ms: 0 });
+  await node.add([3, 4]);
+  await node.send("POST", "/delete-before", { topic: "t", partition: 0, before_offset: 4 });
+  await node.backUpAndDelete();
+
+  const { code, out } = await node.restore();
+
+  expect([code, JSON.parse(out).left_out]).toEqual([
+    3,
+    [expect.stringMatching(/group behind in partition 0.* 2 to 2/)],
+  ]);
+});

@@ -66,7 +66,11 @@ test.each(["log", "saved state"])(
     await node.add([1300], 1, "free");
     await node.send("PUT", "/groups/t/keyed", { mode: "queue", order: "key", max_attempts: 9 });
     await node.send("PUT", "/groups/t/late", { mode: "queue", from: "latest" });
-    const leased = [...(await node.lease("keyed")), ...(await node.lease("keyed"))];
+    const leased: Job[] = [];
+    await waitUntil("the queue has read past the backlog", async () => {
+      leased.push(...(await node.lease("keyed")));
+      return leased.some(({ value }) => value === "1300");
+    });
     const done = leased.filter(({ value }) => !["7", "12", "100"].includes(value));
     await node.settle("keyed", { ack: done.map(({ lease }) => lease) });
     await node.add([20, 21]);

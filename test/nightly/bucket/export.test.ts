@@ -33,10 +33,10 @@ const post = (url: string, path: string, body: object) =>
 const argsOf = (url: string, to: string) => ["export", url, "--topic", "t", "--to", to, "--json"];
 
 /** Replaces the position of partition 0. */
-function setPosition(to: string, digits: string | undefined): void {
+function setPosition(to: string, digits: string): void {
   for (const name of readdirSync(`${to}/partition=0`))
     if (name.startsWith(".next-")) rmSync(`${to}/partition=0/${name}`);
-  if (digits !== undefined) writeFileSync(`${to}/partition=0/.next-${digits}`, "");
+  writeFileSync(`${to}/partition=0/.next-${digits}`, "");
 }
 
 test("every record is exported once, over several files and runs", async () => {
@@ -76,7 +76,7 @@ test("a file is not replaced once the topic has lost some of its records", async
   await fill(node.url, 0, 500);
   expect((await runCommand(argsOf(node.url, to))).code).toBe(0);
   await post(node.url, "/broker/delete-before", { topic: "t", partition: 0, before_offset: 100 });
-  setPosition(to, undefined);
+  setPosition(to, "");
 
   const { code, err } = await runCommand(argsOf(node.url, to));
 

@@ -15,7 +15,7 @@ import type { Output } from "../terminal.ts";
 import { tokenOf } from "../token.ts";
 import { TopicOrigin } from "../topic-origin.ts";
 import { type Destination, destinationOf } from "./destination.ts";
-import { DECODED, type Folders, LOCAL, openFolders } from "./folders.ts";
+import { checkPosition, DECODED, type Folders, LOCAL, openFolders } from "./folders.ts";
 import type { Folder } from "./marks.ts";
 import { type Draft, TopicReader } from "./reader.ts";
 
@@ -149,13 +149,20 @@ class Export {
     if (this.#folders?.all.length !== partitions.length) {
       await this.#confirm();
       this.#folders = await openFolders(this.#destination, {
-        logId: this.#origin.logId ?? "",
         topicId,
-        partitions: partitions.length,
+        partitions,
         kind: this.#isLocal ? LOCAL : this.#decoding === undefined ? "" : DECODED,
         group: this.#group,
         reader,
       });
+      if (this.#folders.note !== undefined) output.complain(this.#folders.note);
+    } else {
+      // Between two passes, a node may come back on an older copy of its data directory, which has the same log id.
+      for (const bounds of partitions) {
+        const folder = this.#folders.all[bounds.partition];
+        if (folder !== undefined && folder.position?.next !== bounds.next_offset)
+          await checkPosition(folder, bounds, reader);
+      }
     }
     const folders = this.#folders;
     const positions = folders.all.map(({ position }) => position?.next ?? 0);

@@ -2,8 +2,8 @@
 //
 //   .topic-ID[.decoded|.local]    the topic, and the kind of export
 //   .columns-2                    the column types; without it, a plain export has `OLD_COLUMNS`
-//   .log-ID                       the log. Up to 0.10.0, a folder had no such mark, and a group kept its position
-//   .next-OFFSET[-LAST-TIME]      the position, with the offset and the time of the last record before it
+//   .next-[OFFSET[-LAST-TIME]]    the position, with the offset and the time of the last record before it. It has no offset
+//                                 until a run has read the partition. Up to 0.10.0, a group kept the position instead
 //   .group-HASH                   in the first folder: the export commits its position to this group
 //
 // Most query engines pass over a name with a leading dot, but polars only over an empty file. So a mark has no content.
@@ -15,7 +15,6 @@ import type { Destination } from "./destination.ts";
 export const MARK = {
   topic: ".topic-",
   columns: ".columns-2",
-  log: ".log-",
   next: ".next-",
   group: ".group-",
 } as const;
@@ -24,7 +23,7 @@ const FILE = /^\d{16}\.parquet$/;
 const digitsOf = (offset: number): string => String(offset).padStart(16, "0");
 const fileAt = (offset: number): string => `${digitsOf(offset)}.parquet`;
 
-/** What tells a record from another one that a restored log has at its offset. */
+/** What tells a record from another one that another log has at its offset. */
 export interface Stamp {
   readonly offset: number;
   readonly timeMs: number;
@@ -62,10 +61,15 @@ export class Folder {
     return [...this.#marks].filter((mark) => mark.startsWith(beginning)).sort();
   }
 
+  /** False for a new folder, and for one of 0.10.0 or earlier. */
+  get keepsPosition(): boolean {
+    return this.marks(MARK.next).length > 0;
+  }
+
   /** Undefined until a run has read the partition. */
   get position(): Position | undefined {
     const mark = this.marks(MARK.next).at(-1);
-    if (mark === undefined) return undefined;
+    if (mark === undefined || mark === MARK.next) return undefined;
     const [next = 0, offset, timeMs = 0] = mark.slice(MARK.next.length).split("-").map(Number);
     return { next, last: offset === undefined ? undefined : { offset, timeMs } };
   }
@@ -84,7 +88,10 @@ export class Folder {
     }
   }
 
-  moveTo({ next, last }: Position): Promise<void> {
+  /** Without a position, the folder begins at the first record that its partition has when it is read. */
+  moveTo(position: Position | undefined): Promise<void> {
+    if (position === undefined) return this.mark(MARK.next);
+    const { next, last } = position;
     const stamp = last === undefined ? "" : `-${last.offset}-${last.timeMs}`;
     return this.mark(`${MARK.next}${digitsOf(next)}${stamp}`, MARK.next);
   }
@@ -103,7 +110,7 @@ export class Folder {
   async checkFree(
     offset: number,
     startOffset: number,
-    source = "the folder's marks. Use an empty destination",
+    source = "the folder's marks. If 0.10.0 has written it, remove the marks .next-* from all folders, and name the --group of that run. Otherwise use an empty destination",
   ): Promise<void> {
     const files = await this.filesFrom(offset);
     const ahead = files.find((name) => name !== fileAt(offset));

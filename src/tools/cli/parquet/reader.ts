@@ -89,11 +89,19 @@ export class TopicReader {
     return false;
   }
 
-  /** Up to two records that a partition has at an offset or after it. */
-  async stampsFrom(partition: number, offset: number): Promise<readonly Stamp[]> {
-    const query = `offset=${offset}&limit=2&strict=0`;
-    const { messages } = await this.#consume<PartitionPage>(`/${partition}`, query);
-    return messages.map((one) => ({ offset: one.offset, timeMs: one.timestamp_ms }));
+  /** The first two records of a partition from an offset on and below `end`. Damaged records count as missing. */
+  async stampsBetween(partition: number, offset: number, end: number): Promise<readonly Stamp[]> {
+    const query = `offset=${offset}&limit=${Math.min(2, end - offset)}&strict=0`;
+    const { messages } = await this.#consume<PartitionPage>(`/${partition}`, query).catch(
+      (error: unknown) => {
+        // Damage to records that are already exported must not stop the export of later ones.
+        if (!isDamage(error)) throw error;
+        return { messages: [] };
+      },
+    );
+    return messages
+      .filter((one) => one.offset < end)
+      .map((one) => ({ offset: one.offset, timeMs: one.timestamp_ms }));
   }
 
   /** Throws if retention has deleted any record of a partition. A read from offset 0 does not tell that. */
@@ -115,8 +123,7 @@ export class TopicReader {
       try {
         if (!(await this.#readPage(open, offsets))) break;
       } catch (error) {
-        if (!(error instanceof NodeUnavailable) || error.refusal["error"] !== "records_damaged")
-          throw error;
+        if (!isDamage(error)) throw error;
         // A page reports damage only when no other partition has records, so their drafts are complete.
         damage = error;
         break;
@@ -200,6 +207,9 @@ export class TopicReader {
     return this.#options.origin.page(ask<T>(path));
   }
 }
+
+const isDamage = (error: unknown): error is NodeUnavailable =>
+  error instanceof NodeUnavailable && error.refusal["error"] === "records_damaged";
 
 const bytesOf = (open: ReadonlyMap<number, Draft>): number =>
   open.values().reduce((sum, { file }) => sum + file.bytes, 0);

@@ -110,9 +110,6 @@ export class Broker {
   readonly keyChanges: KeyChanges;
   readonly transactions: Transactions;
   readonly deletions: Deletions;
-  readonly members: Replica["members"];
-  readonly handOver: Replica["handOver"];
-  readonly leaderChange: Replica["leaderChange"];
   #wasStale = false;
 
   constructor(
@@ -125,17 +122,12 @@ export class Broker {
     const { shares = new Shares() } = limits;
     this.replica = replica;
     this.tuning = tuning;
-    this.members = replica.members;
-    this.handOver = replica.handOver;
-    this.leaderChange = replica.leaderChange;
     this.backups = new Backups(replica, tuning);
     this.shares = shares;
-    const keyShares = new KeyShares(replica, tuning, shares);
-    this.keyShares = keyShares;
-    const rocket = new RocketTopics(replica, rocketLimits, tuning, shares);
-    this.rocket = rocket;
-    const records = new RecordReads(replica, rocket);
-    this.records = records;
+    this.keyShares = new KeyShares(replica, tuning, shares);
+    this.rocket = new RocketTopics(replica, rocketLimits, tuning, shares);
+    this.records = new RecordReads(replica, this.rocket);
+    const { keyShares, rocket, records } = this;
     this.producer = new Producer(replica, rocket, keyShares);
     this.sequences = new Sequences(replica, tuning, shares);
     this.kafkaBrokers = new BrokerNumbers(replica, tuning);
@@ -163,14 +155,8 @@ export class Broker {
     const schedules = new Schedules(replica, shares, limits.scheduleBytesMax, tuning);
     this.schedules = schedules;
     this.firings = new Firings(replica, schedules, rules, queues.firingRetries, tuning);
-    this.transactions = new Transactions({
-      ...common,
-      keyValues,
-      queues,
-      schedules,
-      keyShares,
-      givenPages,
-    });
+    const tables = { keyValues, queues, schedules, keyShares, givenPages };
+    this.transactions = new Transactions({ ...common, ...tables });
     const retentionPass = new RetentionPass({ replica, controls, rocket, queues, records }, tuning);
     this.retentionPass = retentionPass;
     this.deletions = new Deletions({ replica, controls, rocket, retentionPass });
@@ -181,6 +167,18 @@ export class Broker {
     this.relay = new Relay(replica);
     replica.events = this.#events();
     joinPool(shares.pool, this);
+  }
+
+  get members(): Replica["members"] {
+    return this.replica.members;
+  }
+
+  get handOver(): Replica["handOver"] {
+    return this.replica.handOver;
+  }
+
+  get leaderChange(): Replica["leaderChange"] {
+    return this.replica.leaderChange;
   }
 
   /** Passes the events of the replica on to the services that act on them. */

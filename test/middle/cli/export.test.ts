@@ -278,3 +278,17 @@ test("a new destination says once that it ignores the commits of its group", asy
 
   expect(notes).toEqual(["", expect.stringContaining("gets every record"), ""]);
 });
+
+test("a restored log does not continue a folder that began behind its records", async () => {
+  await using node = await startNode({ dataDir: testDirectory() });
+  const to = testDirectory();
+  await createTopic(node.url, "t", 1);
+  await add(node.url, 2);
+  await using restored = await restoredFrom(node.url);
+  await add(node.url, 8);
+  await jsonOf(node.url, "/broker/delete-before", { topic: "t", partition: 0, before_offset: 10 });
+  expect(await exported(node.url, to)).toBe(0);
+  await add(restored.url, 10);
+
+  expect(await exported(restored.url, to)).toMatch(/^64 .*another record at offset 0/s);
+});

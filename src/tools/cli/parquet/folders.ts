@@ -100,9 +100,9 @@ export async function checkPosition(
       folder,
       `continues at offset ${next}, but the partition ends at offset ${end}. ${cause}`,
     );
-  if (last === undefined) return;
+  if (next === 0) return;
   // The offsets between the last record and the position had no records, but this log may have filled them.
-  const found = await reader.stampsBetween(folder.partition, last.offset, next);
+  const found = await reader.stampsBetween(folder.partition, last?.offset ?? 0, next);
   const other = found.find((stamp) => !Bun.deepEquals(stamp, last));
   if (other !== undefined)
     throw refusal(
@@ -158,5 +158,6 @@ async function positionOfGroup(
   await folder.checkFree(next, 0, `the group ${group}. ${way}`);
   if (next === 0) return undefined;
   const [last] = await reader.stampsBetween(folder.partition, next - 1, next);
-  return { next, last };
+  // A position without a stamp would say that no record lies before it.
+  return { next, last: last ?? { offset: next - 1, timeMs: 0 } };
 }

@@ -32,7 +32,7 @@ export interface Stamp {
 /** Where a folder continues. */
 export interface Position {
   readonly next: number;
-  /** Undefined if the last record that was exported is unknown. */
+  /** Undefined if no record was exported. */
   readonly last: Stamp | undefined;
 }
 

@@ -17,17 +17,11 @@ const ORIGIN = [
   "origin_record",
 ];
 
-/** The place of a job, as its letter names it. */
-export interface JobPlace {
-  readonly partition: number;
-  readonly offset: number;
-}
-
 /** The letters of one queue that no redrive had sent back at the time of the backup. */
 export class DeadLetters {
   readonly #queue: Queue;
   /** By the values of `ORIGIN`. */
-  readonly #places = new Map<string, JobPlace>();
+  readonly #origins = new Set<string>();
   /** The number of letters that are damaged in the backup, or only in the bucket. */
   readonly #unreadable: number = 0;
 
@@ -46,23 +40,17 @@ export class DeadLetters {
       if (letter.offset <= (sent[letter.partition] ?? -1)) continue;
       if (marks?.find(letter.partition, letter.offset) !== undefined) continue;
       const origin = ORIGIN.map((name) => headerOf(letter, name));
-      const [topicName, group, partition, offset] = origin;
-      if (topicName === queue.topicName && group === queue.group)
-        this.#places.set(origin.join(), { partition: Number(partition), offset: Number(offset) });
+      const [topicName, group] = origin;
+      if (topicName === queue.topicName && group === queue.group) this.#origins.add(origin.join());
     }
     if (stored.missing.length + stored.packed.length > 0)
-      this.#unreadable = Math.max(0, count - this.#places.size);
-  }
-
-  /** The places at which a redrive of these letters can put a job back. */
-  get places(): IteratorObject<JobPlace> {
-    return this.#places.values();
+      this.#unreadable = Math.max(0, count - this.#origins.size);
   }
 
   /** Names the letters that the restored queue lacks. @param command Restores the topic whose name follows it. */
   async check(target: RestoreTarget, command: string): Promise<void> {
     const { group, topicName, settings } = this.#queue;
-    const absent = new Set(this.#places.keys());
+    const absent = new Set(this.#origins);
     const isCopy = target.topic !== topicName;
     if (!isCopy && absent.size > 0)
       await target.attempt(`the search for the dead letters of the queue ${group}`, async () => {

@@ -1,8 +1,7 @@
 // Restores the work queues of a topic. Each is paused before the first record is stored, and resumed only when its settled
 // jobs are discarded. So no worker gets a finished job, wherever the command is interrupted, and each step can be repeated.
 //
-// A queue that is running when the topic has all records may be from an earlier run or from anybody else. It gets the same
-// discards, and what they find shows which it was.
+// A discard cannot be undone, so the command changes only a queue that it creates, or one whose topic it is still filling.
 
 import { hash32 } from "../../base/lib/codecs/checksum.ts";
 import { shownSettings } from "../../base/model/shown-queue.ts";
@@ -10,14 +9,11 @@ import type { StoredRecord } from "../../engine/log/mod.ts";
 import type { Queue } from "../../engine/topics/mod.ts";
 import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { groupPath } from "./commands/lookups.ts";
-import { type DeadLetters, headerOf, type JobPlace } from "./restore-letters.ts";
-import { inParallel, type RestoreTarget } from "./restore-target.ts";
-import { refusalOf } from "./sender.ts";
+import { type DeadLetters, headerOf } from "./restore-letters.ts";
+import { inParallel, type RestoreTarget, unlessMissing } from "./restore-target.ts";
 
 const DISCARDED_MAX = 10_000;
 const PLACES_SHOWN_MAX = 10;
-/** The counts of a queue that together cover every job that it has had and that nobody has discarded. */
-const COUNTS = ["ready", "leased", "delayed", "done", "merged", "dead", "forgotten"] as const;
 
 /** Consecutive offsets of the restored topic. */
 interface Range {
@@ -49,13 +45,7 @@ export class QueueRestore {
   readonly #settled = new Map<number, Range[]>();
   readonly #dead = new Tally();
   readonly #early = new Tally();
-  /** The places of dead jobs that are not discarded, because a redrive may have brought them back since an earlier run. */
-  #spared: ReadonlySet<string> = new Set();
-  readonly #sparedJobs: JobPlace[] = [];
-  #unfinishedCount = 0;
-  #discardedCount = 0;
-  #wasFound = false;
-  /** `running`: workers have had the queue with all records, and it is not paused now. */
+  /** `running`: an earlier run has completed the queue. `refused`: it is left as it is. */
   #stage: "paused" | "running" | "refused" = "paused";
 
   /** @param queue Its state in the backup. */
@@ -67,27 +57,26 @@ export class QueueRestore {
   }
 
   /**
-   * Creates the queue unless a worker or an earlier run has, and pauses it unless it is running with all records.
+   * Creates the queue unless a worker or an earlier run has, and pauses it.
    * @param hasRecords Whether an earlier run has stored all records.
+   * @param isUnderWay Whether this run stores records, or continues one that was interrupted.
    */
-  async open(hasRecords: boolean): Promise<void> {
-    const { ask, put, topic } = this.#target;
+  async open(hasRecords: boolean, isUnderWay: boolean): Promise<void> {
+    const { ask, put, topic, leftOut } = this.#target;
     const { settings, topicName, group } = this.#queue;
     const { paused: _paused, paused_keys: _keys, ...shown } = shownSettings(settings);
     const hasOwnLetters = settings.deadLetter === `${topicName}.dead` && topic !== topicName;
     const body = { ...shown, ...(hasOwnLetters && { dead_letter: undefined }) };
     const isOpen = await this.#target.attempt(`the queue ${group}`, async () => {
-      const found = await ask<{ readonly paused?: boolean }>(this.#path).catch((error: unknown) =>
-        /not_found$/.test(String(refusalOf(error)["error"])) ? undefined : Promise.reject(error),
-      );
+      const found = await ask<{ readonly paused?: boolean }>(this.#path).catch(unlessMissing);
       if (found?.paused === undefined) await put(this.#path, body);
-      else this.#wasFound = true;
-      const isRunning = hasRecords && found?.paused === false;
-      if (isRunning || (hasRecords && this.#wasFound && settings.isPaused))
-        this.#spared = new Set(this.letters.places.map(nameOf));
-      // After a pause and an interruption, the next run would not spare the redriven jobs.
-      if (isRunning) this.#stage = "running";
-      if (!isRunning || settings.isPaused) await ask(`${this.#path}/pause`, {});
+      if (found?.paused !== undefined && !isUnderWay) {
+        this.#stage = "refused";
+        leftOut.push(
+          `the queue ${group}: it exists, and the topic had all records before. Unless an earlier run has restored it, delete the queue and run the command again`,
+        );
+      } else if (hasRecords && found?.paused === false) this.#stage = "running";
+      else await ask(`${this.#path}/pause`, {});
     });
     if (!isOpen) this.#stage = "refused";
   }
@@ -98,14 +87,9 @@ export class QueueRestore {
     const job = this.#queue.tracked.find(partition, record.offset);
     if (this.#queue.dead.find(partition, record.offset)) this.#dead.add(partition, offset);
     if (isUnfinished(this.#queue, record)) {
-      this.#unfinishedCount += 1;
       // The delay of a job that was never leased is in its record.
       if (job?.tag && job.leasedUntilMs === 0 && job.readyMs > Date.now())
         this.#early.add(partition, offset);
-      return;
-    }
-    if (this.#spared.size > 0 && this.#spared.has(nameOf({ partition, offset }))) {
-      this.#sparedJobs.push({ partition, offset });
       return;
     }
     const ranges = this.#settled.getOrInsertComputed(partition, () => []);
@@ -119,15 +103,16 @@ export class QueueRestore {
     const { group, settings } = this.#queue;
     const { leftOut, ask } = this.#target;
     if (this.#stage === "refused") return false;
-    const isSettled = await this.#target.attempt(
-      `the settled jobs of the queue ${group}${this.#stage === "paused" ? ", which stays paused" : ""}`,
-      async () => {
-        for (const [partition, ranges] of this.#settled) await this.#discard(partition, ranges);
-        for (const key of settings.pausedKeys ?? [])
-          await ask(`${this.#path}/pause`, { key_b64: key });
-        if (this.#wasFound) await this.#compare();
-      },
-    );
+    const isSettled =
+      this.#stage === "running" ||
+      (await this.#target.attempt(
+        `the settled jobs of the queue ${group}, which stays paused`,
+        async () => {
+          for (const [partition, ranges] of this.#settled) await this.#discard(partition, ranges);
+          for (const key of settings.pausedKeys ?? [])
+            await ask(`${this.#path}/pause`, { key_b64: key });
+        },
+      ));
     const [dead, early] = [this.#dead, this.#early];
     if (dead.count > 0)
       leftOut.push(
@@ -147,39 +132,9 @@ export class QueueRestore {
       await this.#target.ask(`${this.#path}/resume`, {});
   }
 
-  /** Names how a queue that this run has not created differs from the backup. */
-  async #compare(): Promise<void> {
-    const { group } = this.#queue;
-    const { leftOut, ask } = this.#target;
-    if (this.#stage === "running" && this.#discardedCount > 0)
-      leftOut.push(
-        `the pause of the queue ${group}: it was running with ${this.#discardedCount} jobs that were settled in the backup. They are discarded now, but workers may have run some jobs again`,
-      );
-    const revived = new Tally();
-    await inParallel(this.#sparedJobs.values(), async ({ partition, offset }) => {
-      const { state } = await ask<{ state: string }>(`${this.#path}/jobs/${partition}/${offset}`);
-      if (state !== "settled" && state !== "dead") revived.add(partition, offset);
-    });
-    if (revived.count > 0)
-      leftOut.push(
-        `the end of ${revived.count} jobs of the queue ${group} that were dead in the backup: they stay unfinished, because a redrive may have brought them back. Their records are at ${revived.places}`,
-      );
-    // A queue that was created with `"from":"latest"` has passed its jobs without counting them.
-    const counts = await ask<Readonly<Record<(typeof COUNTS)[number], number>>>(this.#path);
-    const lacking = COUNTS.reduce((rest, name) => rest - counts[name], this.#unfinishedCount);
-    if (lacking > 0)
-      leftOut.push(
-        `${lacking} unfinished jobs of the queue ${group}: it neither has them nor counts them as done. Unless they have run, delete the queue and run the command again`,
-      );
-  }
-
   async #discard(partition: number, ranges: readonly Range[]): Promise<void> {
-    const discard = async (jobs: object): Promise<Wire.Discarded> => {
-      const body = { state: "unsettled", ...jobs };
-      const reply = await this.#target.ask<Wire.Discarded>(`${this.#path}/discard`, body);
-      this.#discardedCount += reply.discarded + reply.cancelled;
-      return reply;
-    };
+    const discard = (body: object): Promise<Wire.Discarded> =>
+      this.#target.ask(`${this.#path}/discard`, { state: "unsettled", ...body });
     // A request takes either all jobs below an offset, or one job.
     const end = ranges[0]?.from === 0 ? ranges[0].to : 0;
     const ends = [...new Array<number>(partition).fill(0), end];
@@ -190,8 +145,6 @@ export class QueueRestore {
     );
   }
 }
-
-const nameOf = ({ partition, offset }: JobPlace): string => `${partition}:${offset}`;
 
 function* offsetsIn(ranges: readonly Range[]): Generator<number> {
   for (const { from, to } of ranges) for (let offset = from; offset < to; offset++) yield offset;

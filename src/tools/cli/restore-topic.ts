@@ -4,9 +4,11 @@
 
 import { dirname } from "node:path";
 import { assert } from "../../base/lib/assert.ts";
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { COMMAND, type CommandCursor, isKeyed, isMessage } from "../../base/model/command-codec.ts";
 import { withDueTime } from "../../base/model/due-time.ts";
+import { groupStartIn } from "../../base/model/group-starts.ts";
 import { isJobTable } from "../../base/model/job-key.ts";
 import { KEYED_TABLE, keyedTableOf } from "../../base/model/keyed-commands.ts";
 import { REDRIVEN_QUEUE } from "../../base/model/queue.ts";
@@ -45,6 +47,11 @@ const NEEDED_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND.queueDeleted,
   COMMAND.queueAdvanced,
 ]);
+const NEEDED_TABLES: ReadonlySet<number> = new Set([
+  KEYED_TABLE.schedule,
+  KEYED_TABLE.deletionMarks,
+  KEYED_TABLE.groupStarts,
+]);
 
 /** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records, also packed ones, or a part of a group, a queue or a schedule is left out; throws when the topic is missing, or could not be restored completely. */
 export async function restoreTopic(
@@ -81,7 +88,11 @@ export async function restoreTopic(
   await target.open(shape, hasKeys);
   const hasRecords =
     target.found > 0 && (await target.verify(storedTopic(file, shelf, name).records()));
-  for (const queue of queues) await queue.open(hasRecords);
+  const isUnderWay = queues.length > 0 && (target.found === 0 || (await jobs.wasInterrupted()));
+  // Equal records that no run has stored would be other jobs.
+  if (queues.length > 0 && !isUnderWay && !hasRecords) throw target.isOther();
+  if (isUnderWay) await jobs.begin();
+  for (const queue of queues) await queue.open(hasRecords, isUnderWay);
   let shownMs = 0;
   for (const record of topic.records()) {
     const headers = withDueTime(record.headers, record.appendedMs);
@@ -109,6 +120,7 @@ export async function restoreTopic(
   // Beside the original, a copy's schedules would do all their work a second time.
   const isCopy = given.values.as !== undefined;
   if (!isCopy) await schedules.resume();
+  if (isUnderWay) await jobs.end();
   if (state.queues.byName(topicId, REDRIVEN_QUEUE)?.tracked.size)
     jobs.leftOut.push(
       "which dead letters a redrive with a filter has sent back: another redrive sends them again",
@@ -179,7 +191,18 @@ function lossesOf(
   state: TopicsState,
   topicId: number,
 ): string[] {
-  return positions.flatMap(({ group, partition, committedOffset }) => {
+  const committed = new Set(positions.map(({ group, partition }) => `${partition} ${group}`));
+  const { partitions = 0 } = state.byId(topicId) ?? {};
+  const uncommitted = [...new Set(positions.map(({ group }) => group))].flatMap((group) => {
+    const starts = state.groupStarts.get(topicId, encodeText(group));
+    if (starts === undefined) return [];
+    return Array.from({ length: partitions }, (_, partition) => ({
+      group,
+      partition,
+      committedOffset: groupStartIn(starts, partition) - 1,
+    })).filter(({ partition }) => !committed.has(`${partition} ${group}`));
+  });
+  return [...positions, ...uncommitted].flatMap(({ group, partition, committedOffset }) => {
     const lastLost = (state.deletionMarksOf(topicId, partition)?.expiredTo ?? 0) - 1;
     if (committedOffset >= lastLost) return [];
     return `the loss of the group ${group} in partition ${partition}: retention had deleted its unread offsets ${committedOffset + 1} to ${lastLost}. It reads on from the first restored record, without a 410`;
@@ -190,7 +213,7 @@ function lossesOf(
 function isNeeded(command: CommandCursor): boolean {
   if (!isKeyed(command.kind)) return isMessage(command.kind) || NEEDED_COMMANDS.has(command.kind);
   const table = keyedTableOf(command);
-  return isJobTable(table) || table === KEYED_TABLE.schedule || table === KEYED_TABLE.deletionMarks;
+  return isJobTable(table) || NEEDED_TABLES.has(table);
 }
 
 function storedTopic(
@@ -303,7 +326,7 @@ class Target {
     this.#sender = new Sender(this.#ask, {
       marks: [],
       mend: (error) =>
-        Promise.reject(refusalOf(error)["error"] === "offset_mismatch" ? this.#isOther() : error),
+        Promise.reject(refusalOf(error)["error"] === "offset_mismatch" ? this.isOther() : error),
     });
   }
 
@@ -364,11 +387,11 @@ class Target {
       const last = count > 0 ? await this.#recordAt(partition, count - 1) : undefined;
       const own = lasts.get(partition);
       if (own && (last?.value_b64 !== base64Of(own) || last.key_b64 !== own.key?.toBase64()))
-        throw this.#isOther();
+        throw this.isOther();
       if (found === count) continue;
       // The last step of an earlier run resumes the schedules, which then write to the topic.
       const next = await this.#recordAt(partition, count);
-      if (!isComplete || next?.headers?.[SCHEDULE_HEADER] === undefined) throw this.#isOther();
+      if (!isComplete || next?.headers?.[SCHEDULE_HEADER] === undefined) throw this.isOther();
     }
     return isComplete;
   }
@@ -427,7 +450,8 @@ class Target {
     }
   }
 
-  #isOther(): Error {
+  /** The failure for a topic with other records. */
+  isOther(): Error {
     return unavailable(
       this.#url,
       this.#act,

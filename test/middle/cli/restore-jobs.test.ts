@@ -146,7 +146,7 @@ test("a restore that is interrupted at each request in turn runs every unfinishe
   expect(await node.send("GET", "/topics/t/schedules/a")).toMatchObject({ at_ms: 1, paused: true });
   await node.send("POST", "/topics/t/schedules/a/resume");
   await waitUntil("the timer has fired", async () => (await node.drain("q")).includes(9));
-  expect((await node.restore()).code).toBe(0);
+  expect((await node.restore()).err).toMatch(/the queue q: it exists/);
   expect(await node.drain("q")).toEqual([]);
 });
 
@@ -203,32 +203,41 @@ test("dead letters are named until the cluster has them", async () => {
   expect(code).toBe(3);
   expect(err).toMatch(/2 dead jobs of the queue q.*ayder restore \S+ \S+ --topic t\.dead/);
   await node.restore([], node.url, "t.dead");
-  expect((await node.restore()).code).toBe(0);
+  expect((await node.restore()).err).not.toMatch(/dead jobs/);
   expect((await node.restore(["--as", "copy"])).code).toBe(3);
 });
 
-test.each([
-  ["earliest", [3], /3 jobs that were settled in the backup/],
-  ["latest", [], /1 unfinished jobs of the queue q/],
-])(
-  "a queue that was created from the %s record is not taken for restored",
-  async (from, jobs, named) => {
-    await using node = await start();
-    await node.send("PUT", "/groups/t/q", { mode: "queue" });
-    await node.add([0, 1, 2]);
-    await node.drain("q");
-    await node.add([3]);
-    await node.backUpAndDelete();
-    await node.restore();
-    await node.send("DELETE", "/groups/t/q");
-    await node.send("PUT", "/groups/t/q", { mode: "queue", from });
+test("a queue that was created beside all records is named, and restored once it is deleted", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.add([0, 1, 2]);
+  await node.drain("q");
+  await node.add([3]);
+  await node.backUpAndDelete();
+  await node.restore();
+  await node.send("DELETE", "/groups/t/q");
+  await node.send("PUT", "/groups/t/q", { mode: "queue", from: "latest" });
 
-    const { code, err } = await node.restore();
+  const { code, err } = await node.restore();
 
-    expect([code, await node.drain("q")]).toEqual([3, jobs]);
-    expect(err).toMatch(named);
-  },
-);
+  expect([code, err]).toEqual([3, expect.stringMatching(/the queue q: it exists/)]);
+  await node.send("DELETE", "/groups/t/q");
+  expect([(await node.restore()).code, await node.drain("q")]).toEqual([0, [3]]);
+});
+
+test("new jobs that equal the finished ones of the backup are not discarded", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.add([7, 7, 7]);
+  await node.drain("q");
+  await node.backUpAndDelete();
+  await createTopic(node.url, "t", 2);
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.add([7, 7]);
+
+  expect((await node.restore()).err).toMatch(/not from this backup/);
+  expect(await node.drain("q")).toEqual([7, 7]);
+});
 
 test("a second run keeps a job that was redriven after the first", async () => {
   await using node = await start();
@@ -240,10 +249,12 @@ test("a second run keeps a job that was redriven after the first", async () => {
   expect((await node.restore()).code).toBe(0);
   await node.send("POST", "/groups/t/q/redrive", { partition: 0, offset: 1 });
 
-  const { code, err } = await node.restore();
+  await node.send("POST", "/groups/t/q/pause", {});
 
+  const { code } = await node.restore();
+
+  await node.send("POST", "/groups/t/q/resume", {});
   expect([code, await node.drain("q")]).toEqual([3, [1]]);
-  expect(err).toMatch(/1 jobs of the queue q .* at 0:1/);
 });
 
 test("a group that retention had passed is named, unlike one below a deletion on request", async () => {
@@ -251,9 +262,14 @@ test("a group that retention had passed is named, unlike one below a deletion on
   await node.add([0, 1, 2]);
   await node.send("POST", "/commit", { topic: "t", group: "behind", offsets: { 0: 1 } });
   await node.send("POST", "/commit", { topic: "t", group: "level", offsets: { 0: 2 } });
+  await node.add([8], 1);
+  await node.send("POST", "/commit", { topic: "t", group: "behind", offsets: { 1: 0 } });
   await node.send("POST", "/retention", { topic: "t", ttl_ms: 1 });
   await waitUntil("retention has passed the group", async () =>
     Object.hasOwn(await node.send("GET", "/consume/t/behind/0"), "lost_from"),
+  );
+  await waitUntil("retention has passed the other group", async () =>
+    Object.hasOwn(await node.send("GET", "/consume/t/level/1"), "lost_from"),
   );
   await node.send("POST", "/retention", { topic: "t", ttl_ms: 0 });
   await node.add([3, 4]);
@@ -264,6 +280,9 @@ test("a group that retention had passed is named, unlike one below a deletion on
 
   expect([code, JSON.parse(out).left_out]).toEqual([
     3,
-    [expect.stringMatching(/group behind in partition 0.* 2 to 2/)],
+    [
+      expect.stringMatching(/group behind in partition 0.* 2 to 2/),
+      expect.stringMatching(/group level in partition 1.* 0 to 0/),
+    ],
   ]);
 });

@@ -128,11 +128,15 @@ test
       await arrival();
     }
 
+    await write("at the limit").then(arrival);
+    // A reconnect can get the one request that the limit allows each second, so the cut is repeated.
+    let cutMs = -Infinity;
     await waitUntil("the reader meets the limit", async () => {
       if (events.some(([, data]) => data.includes("rate_limited"))) return true;
       await fetch(`${node.url}/broker/topics`, { headers: { authorization: `Bearer ${LIMITED}` } });
-      if (!written.includes("at the limit"))
-        await write("at the limit").then(arrival).then(relay.cut);
+      if (performance.now() - cutMs < 8000) return false;
+      cutMs = performance.now();
+      relay.cut();
     });
     await write("after the limit");
     await arrival();

@@ -19,13 +19,13 @@ export const POSITION_PLANTED = {
   /** Ids name neither their log nor their topic. */
   bare_ids: {
     violation: /goes on in another|lacks (records|changes)|skips/,
-    hint: 1,
+    hint: 3,
     plant: () => replace<object>(FEATURE, { positionOrigins: Infinity }),
   },
   /** A restore keeps the id of its log. */
   same_log: {
     violation: /goes on in another log/,
-    hint: 1,
+    hint: 3,
     plant: () => {
       const real = Object.getOwnPropertyDescriptor(Broker.prototype, "logId");
       Object.defineProperty(Broker.prototype, "logId", { get: () => "0".repeat(32) });

@@ -45,8 +45,8 @@ export class QueueRestore {
   readonly #settled = new Map<number, Range[]>();
   readonly #dead = new Tally();
   readonly #early = new Tally();
-  /** `running`: an earlier run has completed the queue. `refused`: it is left as it is. */
-  #stage: "paused" | "running" | "refused" = "paused";
+  /** `refused`: the queue is left as it is. */
+  #stage: "paused" | "refused" = "paused";
 
   /** @param queue Its state in the backup. */
   constructor(queue: Queue, letters: DeadLetters, target: RestoreTarget) {
@@ -59,9 +59,9 @@ export class QueueRestore {
   /**
    * Creates the queue unless a worker or an earlier run has, and pauses it.
    * @param hasRecords Whether an earlier run has stored all records.
-   * @param isUnderWay Whether this run stores records, or continues one that was interrupted.
+   * @param wasInterrupted Whether an earlier run has not ended. Only then is a paused queue beside all records its own.
    */
-  async open(hasRecords: boolean, isUnderWay: boolean): Promise<void> {
+  async open(hasRecords: boolean, wasInterrupted: boolean): Promise<void> {
     const { ask, put, topic, leftOut } = this.#target;
     const { settings, topicName, group } = this.#queue;
     const { paused: _paused, paused_keys: _keys, ...shown } = shownSettings(settings);
@@ -69,14 +69,23 @@ export class QueueRestore {
     const body = { ...shown, ...(hasOwnLetters && { dead_letter: undefined }) };
     const isOpen = await this.#target.attempt(`the queue ${group}`, async () => {
       const found = await ask<{ readonly paused?: boolean }>(this.#path).catch(unlessMissing);
-      if (found?.paused === undefined) await put(this.#path, body);
-      if (found?.paused !== undefined && !isUnderWay) {
+      const isNew = found?.paused === undefined;
+      if (!isNew && hasRecords && !(wasInterrupted && found.paused)) {
         this.#stage = "refused";
         leftOut.push(
-          `the queue ${group}: it exists, and the topic had all records before. Unless an earlier run has restored it, delete the queue and run the command again`,
+          `the queue ${group}: it exists, and the topic had all records before. Unless an earlier run has completed it, stop its workers, delete it and run the command again`,
         );
-      } else if (hasRecords && found?.paused === false) this.#stage = "running";
-      else await ask(`${this.#path}/pause`, {});
+        return;
+      }
+      await this.#target.begin();
+      if (isNew) await put(this.#path, body);
+      await ask(`${this.#path}/pause`, {});
+      if (!(isNew && hasRecords)) return;
+      const { leased, done, dead } = await ask<Wire.ListedQueue>(this.#path);
+      if (leased + done + dead > 0)
+        leftOut.push(
+          `the pause of the queue ${group}: workers have got ${leased + done + dead} jobs before it, which may have been finished in the backup`,
+        );
     });
     if (!isOpen) this.#stage = "refused";
   }
@@ -103,16 +112,14 @@ export class QueueRestore {
     const { group, settings } = this.#queue;
     const { leftOut, ask } = this.#target;
     if (this.#stage === "refused") return false;
-    const isSettled =
-      this.#stage === "running" ||
-      (await this.#target.attempt(
-        `the settled jobs of the queue ${group}, which stays paused`,
-        async () => {
-          for (const [partition, ranges] of this.#settled) await this.#discard(partition, ranges);
-          for (const key of settings.pausedKeys ?? [])
-            await ask(`${this.#path}/pause`, { key_b64: key });
-        },
-      ));
+    const isSettled = await this.#target.attempt(
+      `the settled jobs of the queue ${group}, which stays paused`,
+      async () => {
+        for (const [partition, ranges] of this.#settled) await this.#discard(partition, ranges);
+        for (const key of settings.pausedKeys ?? [])
+          await ask(`${this.#path}/pause`, { key_b64: key });
+      },
+    );
     const [dead, early] = [this.#dead, this.#early];
     if (dead.count > 0)
       leftOut.push(

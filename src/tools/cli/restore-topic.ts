@@ -88,11 +88,11 @@ export async function restoreTopic(
   await target.open(shape, hasKeys);
   const hasRecords =
     target.found > 0 && (await target.verify(storedTopic(file, shelf, name).records()));
-  const isUnderWay = queues.length > 0 && (target.found === 0 || (await jobs.wasInterrupted()));
+  const wasInterrupted = queues.length > 0 && (await jobs.wasInterrupted());
   // Equal records that no run has stored would be other jobs.
-  if (queues.length > 0 && !isUnderWay && !hasRecords) throw target.isOther();
-  if (isUnderWay) await jobs.begin();
-  for (const queue of queues) await queue.open(hasRecords, isUnderWay);
+  if (queues.length > 0 && target.found > 0 && !hasRecords && !wasInterrupted)
+    throw target.isOther();
+  for (const queue of queues) await queue.open(hasRecords, wasInterrupted);
   let shownMs = 0;
   for (const record of topic.records()) {
     const headers = withDueTime(record.headers, record.appendedMs);
@@ -120,7 +120,7 @@ export async function restoreTopic(
   // Beside the original, a copy's schedules would do all their work a second time.
   const isCopy = given.values.as !== undefined;
   if (!isCopy) await schedules.resume();
-  if (isUnderWay) await jobs.end();
+  if (queues.length > 0) await jobs.end();
   if (state.queues.byName(topicId, REDRIVEN_QUEUE)?.tracked.size)
     jobs.leftOut.push(
       "which dead letters a redrive with a filter has sent back: another redrive sends them again",

@@ -133,7 +133,7 @@ test("a restore that is interrupted at each request in turn runs every unfinishe
   let left = 0;
   using relay = startRelay(node.url, () => (left-- > 0 ? undefined : new Response("cut")));
 
-  for (let code = 1; code !== 0; passed++) {
+  for (let code = 1; code !== 0 && code !== 3; passed++) {
     left = passed;
     ({ code } = await node.restore([], relay.url));
     // As a worker does at its start.
@@ -223,6 +223,23 @@ test("a queue that was created beside all records is named, and restored once it
   expect([code, err]).toEqual([3, expect.stringMatching(/the queue q: it exists/)]);
   await node.send("DELETE", "/groups/t/q");
   expect([(await node.restore()).code, await node.drain("q")]).toEqual([0, [3]]);
+});
+
+test("a queue that was resumed after an interruption is named", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  await node.add([0, 1, 2]);
+  await node.drain("q");
+  await node.backUpAndDelete();
+  using relay = startRelay(node.url, (path) =>
+    path.endsWith("/discard") ? new Response("cut") : undefined,
+  );
+  await node.restore([], relay.url);
+  await node.send("POST", "/groups/t/q/resume", {});
+
+  const { code, err } = await node.restore();
+
+  expect([code, err]).toEqual([3, expect.stringMatching(/the queue q: it exists/)]);
 });
 
 test("new jobs that equal the finished ones of the backup are not discarded", async () => {

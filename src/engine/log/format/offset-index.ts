@@ -59,19 +59,66 @@ export interface IndexPoint {
   readonly storedBefore: DiskBytes;
 }
 
-interface GrowingRange {
+/** Where the fields of a point lie among its numbers in memory. */
+const AT = { baseOffset: 0, position: 1, timestampMs: 2, bytesBefore: 3, storedBefore: 4 } as const;
+const POINT_NUMBERS = 5;
+
+class GrowingRange implements PartitionRange {
   readonly key: number;
   readonly firstOffset: number;
   nextOffset: number;
-  bytes: number;
-  stored: DiskBytes;
-  chunks: number;
+  bytes = 0;
+  storedBytes = 0;
+  chunks = 0;
   readonly firstTimestampMs: number;
   lastTimestampMs: number;
   /** The first offset of the newest chunk, and the position of its entry. After a truncation, the offset is infinite. */
-  newestOffset: number;
-  newestPosition: number;
-  readonly points: IndexPoint[];
+  newestOffset = Infinity;
+  newestPosition = 0;
+  /** The numbers of all points in a row. Among many quiet partitions each chunk has a point, so a point is no object. */
+  readonly points: number[];
+
+  constructor({ key, baseOffset, timestampMs }: Chunk, position: number) {
+    this.key = key;
+    this.firstOffset = baseOffset;
+    this.nextOffset = baseOffset;
+    this.firstTimestampMs = timestampMs;
+    this.lastTimestampMs = timestampMs;
+    this.points = [baseOffset, position, timestampMs, 0, 0];
+  }
+
+  get stored(): DiskBytes {
+    return new DiskBytes(this.storedBytes);
+  }
+
+  /** A field of the last point; -1 if there is none. */
+  last(field: number): number {
+    return this.points[this.points.length - POINT_NUMBERS + field] ?? -1;
+  }
+
+  /** The number of points whose `field` is at most `wanted`. */
+  countUpTo(field: number, wanted: number): number {
+    let low = 0;
+    for (let high = this.points.length / POINT_NUMBERS; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if ((this.points[middle * POINT_NUMBERS + field] as number) <= wanted) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  point(number: number): IndexPoint | undefined {
+    const { points } = this;
+    const at = number * POINT_NUMBERS;
+    if (at >= points.length) return undefined;
+    return {
+      baseOffset: points[at + AT.baseOffset] as number,
+      position: points[at + AT.position] as number,
+      timestampMs: points[at + AT.timestampMs] as number,
+      bytesBefore: points[at + AT.bytesBefore] as number,
+      storedBefore: new DiskBytes(points[at + AT.storedBefore] as number),
+    };
+  }
 }
 
 /** The interface of a segment's sparse offset index, in memory or in a file. */
@@ -134,41 +181,26 @@ export class GrowingIndex implements SegmentIndex {
 
   #addChunk(chunk: Chunk, position: number): void {
     const { key, baseOffset, timestampMs } = chunk;
-    const range = this.#rangeOf(key, baseOffset, timestampMs);
-    const last = range.points.at(-1);
+    const range = this.#ranges.get(key) ?? this.#begin(chunk, position);
     if (range.nextOffset !== baseOffset)
       throw new InvariantError(
         `Partition ${key} continues at ${baseOffset}, not at ${range.nextOffset}`,
       );
-    if (last === undefined || position - last.position >= this.spacingBytes)
-      addPoint(range, position, timestampMs);
+    if (range.chunks > 0 && position - range.last(AT.position) >= this.spacingBytes)
+      range.points.push(baseOffset, position, timestampMs, range.bytes, range.storedBytes);
     range.nextOffset = baseOffset + chunk.count;
     range.bytes += chunk.batchBytes || chunk.bytes;
-    range.stored = new DiskBytes(range.stored.count + chunk.bytes);
+    range.storedBytes += chunk.bytes;
     range.chunks += 1;
     range.lastTimestampMs = timestampMs;
     range.newestOffset = baseOffset;
     range.newestPosition = position;
   }
 
-  #rangeOf(key: number, firstOffset: number, timestampMs: number): GrowingRange {
-    const known = this.#ranges.get(key);
-    if (known !== undefined) return known;
-    const range: GrowingRange = {
-      key,
-      firstOffset,
-      nextOffset: firstOffset,
-      bytes: 0,
-      stored: DiskBytes.NONE,
-      chunks: 0,
-      firstTimestampMs: timestampMs,
-      lastTimestampMs: timestampMs,
-      newestOffset: Infinity,
-      newestPosition: 0,
-      points: [],
-    };
-    this.#ranges.set(key, range);
-    this.onFirst(key, firstOffset);
+  #begin(chunk: Chunk, position: number): GrowingRange {
+    const range = new GrowingRange(chunk, position);
+    this.#ranges.set(range.key, range);
+    this.onFirst(range.key, range.firstOffset);
     return range;
   }
 
@@ -183,10 +215,10 @@ export class GrowingIndex implements SegmentIndex {
       if (range === undefined) continue;
       range.nextOffset = Math.min(range.nextOffset, chunk.baseOffset);
       range.bytes -= chunk.batchBytes || chunk.bytes;
-      range.stored = new DiskBytes(range.stored.count - chunk.bytes);
+      range.storedBytes -= chunk.bytes;
       range.chunks -= 1;
       range.newestOffset = Infinity;
-      while ((range.points.at(-1)?.baseOffset ?? -1) >= range.nextOffset) range.points.pop();
+      while (range.last(AT.baseOffset) >= range.nextOffset) range.points.length -= POINT_NUMBERS;
       if (range.points.length === 0) this.#ranges.delete(key);
     }
   }
@@ -204,7 +236,7 @@ export class GrowingIndex implements SegmentIndex {
   }
 
   find(key: number, offset: number): IndexPoint | undefined {
-    return lastPoint(this.#ranges.get(key)?.points, (point) => point.baseOffset <= offset);
+    return this.#lastPoint(key, AT.baseOffset, offset);
   }
 
   newestPosition(key: number, offset: number): number | undefined {
@@ -213,21 +245,27 @@ export class GrowingIndex implements SegmentIndex {
   }
 
   findAfter(key: number, offset: number): IndexPoint | undefined {
-    return this.#ranges.get(key)?.points.find((point) => point.baseOffset > offset);
+    const range = this.#ranges.get(key);
+    return range?.point(range.countUpTo(AT.baseOffset, offset));
   }
 
   findTime(key: number, timestampMs: number): IndexPoint | undefined {
-    return lastPoint(this.#ranges.get(key)?.points, (point) => point.timestampMs <= timestampMs);
+    return this.#lastPoint(key, AT.timestampMs, timestampMs);
   }
 
   findBytes(key: number, bytes: number): IndexPoint | undefined {
-    return lastPoint(this.#ranges.get(key)?.points, (point) => point.bytesBefore <= bytes);
+    return this.#lastPoint(key, AT.bytesBefore, bytes);
+  }
+
+  #lastPoint(key: number, field: number, wanted: number): IndexPoint | undefined {
+    const range = this.#ranges.get(key);
+    return range?.point(Math.max(0, range.countUpTo(field, wanted) - 1));
   }
 
   /** Encodes the segment's offset index as the contents of an `.index` file. */
   encode(sequence: number, clusterId: string): Uint8Array {
     const ranges = [...this.#ranges.values()].sort((left, right) => left.key - right.key);
-    const points = ranges.reduce((sum, range) => sum + range.points.length, 0);
+    const points = ranges.reduce((sum, range) => sum + range.points.length / POINT_NUMBERS, 0);
     const sizes = storedSizesOf(ranges);
     const bytes = new Uint8Array(
       HEADER_BYTES + ranges.length * DIRECTORY_BYTES + points * POINT_BYTES + 8 * sizes.length + 4,
@@ -252,21 +290,21 @@ export class GrowingIndex implements SegmentIndex {
       putU64(view, at + 32, range.firstTimestampMs);
       putU64(view, at + 40, range.lastTimestampMs);
       view.setUint32(at + 48, firstPoint, true);
-      view.setUint32(at + 52, range.points.length, true);
+      view.setUint32(at + 52, range.points.length / POINT_NUMBERS, true);
       view.setUint32(at + 56, range.chunks, true);
-      firstPoint += range.points.length;
+      firstPoint += range.points.length / POINT_NUMBERS;
       at += DIRECTORY_BYTES;
     }
-    for (const range of ranges) {
-      for (const point of range.points) {
-        putU64(view, at, point.baseOffset);
-        putU64(view, at + 8, point.position);
-        putU64(view, at + 16, point.timestampMs);
-        putU64(view, at + 24, point.bytesBefore);
+    for (const { points: numbers } of ranges) {
+      for (let from = 0; from < numbers.length; from += POINT_NUMBERS) {
+        putU64(view, at, numbers[from + AT.baseOffset] as number);
+        putU64(view, at + 8, numbers[from + AT.position] as number);
+        putU64(view, at + 16, numbers[from + AT.timestampMs] as number);
+        putU64(view, at + 24, numbers[from + AT.bytesBefore] as number);
         at += POINT_BYTES;
       }
     }
-    for (const { count } of sizes) {
+    for (const count of sizes) {
       putU64(view, at, count);
       at += 8;
     }
@@ -275,33 +313,15 @@ export class GrowingIndex implements SegmentIndex {
   }
 }
 
-function addPoint(range: GrowingRange, position: number, timestampMs: number): void {
-  const { nextOffset: baseOffset, bytes: bytesBefore, stored: storedBefore } = range;
-  range.points.push({ baseOffset, position, timestampMs, bytesBefore, storedBefore });
-}
-
 /** None if all equal the plain ones, so that a file without whole batches has the index that every release reads. */
-function storedSizesOf(ranges: readonly GrowingRange[]): readonly DiskBytes[] {
-  const points = ranges.flatMap((range) => range.points);
-  const isPlain =
-    ranges.every(({ bytes, stored }) => bytes === stored.count) &&
-    points.every(({ bytesBefore, storedBefore }) => bytesBefore === storedBefore.count);
-  return isPlain
-    ? []
-    : [...ranges.map(({ stored }) => stored), ...points.map(({ storedBefore }) => storedBefore)];
-}
-
-function lastPoint(
-  points: readonly IndexPoint[] | undefined,
-  isBefore: (point: IndexPoint) => boolean,
-): IndexPoint | undefined {
-  if (points === undefined) return undefined;
-  let low = 0;
-  let high = points.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (isBefore(points[middle] as IndexPoint)) low = middle + 1;
-    else high = middle;
-  }
-  return points[Math.max(0, low - 1)];
+function storedSizesOf(ranges: readonly GrowingRange[]): readonly number[] {
+  const isStored = (at: number): boolean => at % POINT_NUMBERS === AT.storedBefore;
+  const isPlain = ({ bytes, storedBytes, points }: GrowingRange): boolean =>
+    bytes === storedBytes &&
+    points.every((n, at) => !isStored(at) || n === points[at - AT.storedBefore + AT.bytesBefore]);
+  if (ranges.every(isPlain)) return [];
+  return [
+    ...ranges.map(({ storedBytes }) => storedBytes),
+    ...ranges.flatMap(({ points }) => points.filter((_, at) => isStored(at))),
+  ];
 }

@@ -18,6 +18,8 @@ export const FEATURE = {
   positionOrigins: 10,
   /** A group has a position in the partitions where it has no commit (`group-starts.ts`). */
   groupStarts: 10,
+  /** A cluster has more than 10,000 topics, and a checkpoint names those without packs only by ranges of ids. */
+  manyTopics: 10,
 } as const;
 
 /** The highest feature level that this program supports. */

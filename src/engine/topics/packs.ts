@@ -20,6 +20,11 @@ export class PackTable {
     this.#keyed = keyed;
   }
 
+  /** The ids of the topics that have packs or had some, in ascending order. */
+  topicIds(): number[] {
+    return this.#keyed.topicIds(KEYED_TABLE.packsDropped).filter((id) => this.nextNumber(id) > 0);
+  }
+
   /** The series of a topic in the order of their numbers, without dropped numbers. */
   seriesOf(topicId: number): readonly PackSeries[] {
     return this.#of(topicId).kept;

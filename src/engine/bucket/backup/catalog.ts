@@ -3,6 +3,7 @@
 
 import { decodeText, encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { crc32 } from "../../../base/lib/codecs/checksum.ts";
+import { FEATURE } from "../../../base/model/features.ts";
 import type { PackSeries } from "../../../base/model/pack-commands.ts";
 import { type ChainEnd, dataFormat, SORTED_FORMAT } from "../../log/mod.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -29,10 +30,12 @@ export interface TopicPacks {
 
 /** What a state says about packs. */
 export interface NamedPacks {
-  /** A topic up to this id that `topics` lacks is deleted. */
+  /** A topic up to this id that both lists lack is deleted. */
   readonly topicIdMax: number;
-  /** All topics, also those without packs. */
+  /** The topics that have packs or had some. Below `FEATURE.manyTopics`, all topics. */
   readonly topics: readonly TopicPacks[];
+  /** The ids of the other topics, in ascending runs: by turns the number of ids that are left out, and of those that follow. */
+  readonly otherIds?: readonly number[];
 }
 
 /** The last purge before a checkpoint. */
@@ -87,14 +90,40 @@ export function formatOf({ featureLevel }: Replica["state"]): Pick<Done, "format
 }
 
 /** The packs that a state names now. */
-export const packsOf = (state: Replica["state"]): NamedPacks => ({
-  topicIdMax: state.topicIdMax,
-  topics: Array.from(state.topics(), ({ id }) => ({
-    topicId: id,
-    firstKept: state.packs.firstKept(id),
-    series: state.packs.seriesOf(id),
-  })),
-});
+export function packsOf(state: Replica["state"]): NamedPacks {
+  const { packs, topicIdMax } = state;
+  const all = Array.from(state.topics(), ({ id }) => id);
+  const isBrief = state.featureLevel >= FEATURE.manyTopics;
+  const listed = new Set(isBrief ? packs.topicIds() : all);
+  const topics = Array.from(listed, (topicId) => ({
+    topicId,
+    firstKept: packs.firstKept(topicId),
+    series: packs.seriesOf(topicId),
+  }));
+  if (!isBrief) return { topicIdMax, topics };
+  return { topicIdMax, topics, otherIds: runsOf(all.filter((id) => !listed.has(id))) };
+}
+
+function runsOf(ids: readonly number[]): number[] {
+  const runs: number[] = [];
+  let next = 0;
+  for (const id of new Float64Array(ids).sort()) {
+    if (id > next) runs.push(id - next, 1);
+    else runs.push((runs.pop() ?? 0) + 1);
+    next = id + 1;
+  }
+  return runs;
+}
+
+/** The ids of the topics that exist besides those in `topics`, in ascending order. */
+export function otherIdsOf({ otherIds = [] }: NamedPacks): number[] {
+  const ids: number[] = [];
+  for (let at = 0, id = 0; at < otherIds.length; at += 2) {
+    id += otherIds[at] ?? 0;
+    for (let left = otherIds[at + 1] ?? 0; left > 0; left--) ids.push(id++);
+  }
+  return ids;
+}
 
 /** The portrait of a running cluster. */
 export const portraitOf = ({ membership, state }: Replica): Portrait => ({

@@ -57,7 +57,9 @@ export class Erasure {
     const { replica, logger, tuning } = term.deps;
     if (isUrgent() || (this.#purgedIndex > 0 && !this.isDue)) return;
     const { appliedIndex: index, kv, log, state } = replica;
-    const topics = [...state.topics()]
+    const topics = state.packs
+      .topicIds()
+      .flatMap((id) => state.byId(id) ?? [])
       .filter(({ packedEnd, startOffset }) => packedEnd.some(Boolean) && startOffset.some(Boolean))
       .map(({ id, startOffset }) => ({ topicId: id, startOffsets: Array.from(startOffset) }));
     const erased = { atMs: replica.time.now(), topics };

@@ -2,7 +2,7 @@
 
 import { type PackName, packFolder, packKey, parsePackKey } from "../layout.ts";
 import { type Bucket, listAll } from "../port.ts";
-import { foldersOf, type NamedPacks, type TopicPacks } from "./catalog.ts";
+import { foldersOf, type NamedPacks, otherIdsOf, type TopicPacks } from "./catalog.ts";
 
 /** A report names at most this many missing packs. */
 const NAMED_MAX = 100;
@@ -14,14 +14,17 @@ const NAMED_MAX = 100;
 type Verdict = "named" | "condemned" | "unknown";
 
 /** Returns the function that classifies the packs in the folder of a cluster. */
-export function classifyPacks(
-  { topicIdMax, topics }: NamedPacks,
-  folder: string,
-): (pack: PackName) => Verdict {
+export function classifyPacks(named: NamedPacks, folder: string): (pack: PackName) => Verdict {
+  const { topicIdMax, topics } = named;
+  // Made only if the bucket has a pack of another topic, which is rare.
+  let others: ReadonlySet<number> | undefined;
   const byId = new Map<number, TopicPacks>(topics.map((topic) => [topic.topicId, topic]));
   return ({ topicId, number, writer }) => {
     const topic = byId.get(topicId);
-    if (topic === undefined) return topicId <= topicIdMax ? "condemned" : "unknown";
+    if (topic === undefined) {
+      others ??= new Set(otherIdsOf(named));
+      return topicId <= topicIdMax && !others.has(topicId) ? "condemned" : "unknown";
+    }
     if (number < topic.firstKept) return "condemned";
     const series = topic.series.find(({ last }) => number <= last);
     if (series === undefined || number < series.first) return "unknown";

@@ -4,7 +4,7 @@ import { COMMAND } from "../../../base/model/command-codec.ts";
 import { KEYED_TABLE } from "../../../base/model/keyed-commands.ts";
 import { markOf } from "../../../base/model/pack-commands.ts";
 import { packFolder } from "../layout.ts";
-import { type Done, foldersOf, readDone } from "./catalog.ts";
+import { type Done, foldersOf, otherIdsOf, readDone } from "./catalog.ts";
 import { isAfter, planRestore, type Target } from "./restore.ts";
 import {
   type BackupLocation,
@@ -39,8 +39,9 @@ export interface Summary {
 /** Describes a cluster by its newest checkpoint and the start of the log after it. The first checkpoint has no topics yet. */
 export async function summaryOf(place: BackupLocation, contents: Contents): Promise<Summary> {
   const done = await doneOf(place, contents.checkpoints.at(-1));
+  const ids = done ? [...done.topics.map(({ topicId }) => topicId), ...otherIdsOf(done)] : [];
   const names = new Map<number, string | undefined>(
-    done?.topics.map(({ topicId }) => [topicId, undefined]),
+    ids.sort((one, other) => one - other).map((topicId) => [topicId, undefined]),
   );
   for (const { topicId, name } of done?.topicNames ?? []) names.set(topicId, name);
   let nodes = done?.nodeIds ?? [];

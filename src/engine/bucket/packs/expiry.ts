@@ -105,7 +105,7 @@ export class PackExpiry implements PackedFloors {
   async #dropAll(): Promise<void> {
     const { replica, broker } = this.#deps;
     const { packs } = replica.state;
-    for (const topic of [...replica.state.topics()]) {
+    for (const topic of packs.topicIds().flatMap((id) => replica.state.byId(id) ?? [])) {
       if (packs.storedOf(topic.id).length === 0) continue;
       const starts = topic.startOffset.reduce((sum, offset) => sum + offset, 0);
       const seen = `${starts} ${packs.nextNumber(topic.id)}`;

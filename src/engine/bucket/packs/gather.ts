@@ -24,7 +24,13 @@ const RANGE_COST_BYTES = 512;
 /** A leader has fallen behind if its surplus exceeds the budget, and this many of the largest rounds. */
 const BEHIND_ROUNDS = 4;
 
-const indexCost = (file: LiveSegment): number => [...file.index.ranges()].length * RANGE_COST_BYTES;
+function indexCost({ index }: LiveSegment): number {
+  let cost = 0;
+  index.eachStart(() => {
+    cost += RANGE_COST_BYTES;
+  });
+  return cost;
+}
 
 /**
  * Gathers the records of one round, and sets `backlogBytes`. Gathers nothing while the local files are within their budget.

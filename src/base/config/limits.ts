@@ -14,6 +14,10 @@ export const LABEL_CHARS_MAX = 255;
 export const TOPICS_MAX = 10_000;
 /** Maximum number of partitions of all topics together: each takes a few hundred bytes of memory. */
 export const PARTITIONS_MAX = 100_000;
+/** Maximum number of topics whose ids an HTTP thread keeps. It passes writes to other topics to the main thread. */
+export const THREAD_TOPICS_MAX = 10_000;
+/** Maximum number of topics that one of Kafka's admin requests changes. */
+export const KAFKA_CHANGED_TOPICS_MAX = 20_000;
 /** Maximum number of consumer groups, counted once per partition that they read: each takes up to 200 bytes of memory. */
 export const GROUPS_MAX = 1_000_000;
 /** Maximum bytes of a record key: keys select a partition and are copied often. Content belongs in the value. */

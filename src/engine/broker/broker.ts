@@ -307,6 +307,13 @@ export class Broker {
     return this.replica.state.topics();
   }
 
+  /** The ids of the topics that have groups or queues, in ascending order. */
+  readTopicIds(): number[] {
+    const { groups, queues } = this.replica.state;
+    const ids = [...groups.topicIds(), ...Array.from(queues.all(), ({ topicId }) => topicId)];
+    return [...new Set(ids)].sort((one, other) => one - other);
+  }
+
   /** A topic's committed offsets, sorted by consumer group name and partition. Starts at the first group, or after the group `after`. */
   groups(topicId: number, after?: Uint8Array) {
     return this.replica.state.groups.of(topicId, after);

@@ -34,17 +34,19 @@ export class NodeProbe {
   }
 
   /** Lists all topics with their ids, for the per-topic traffic counters of the HTTP server. */
-  *topics(): Iterable<{ readonly id: number; readonly name: string }> {
-    yield* this.#broker.replica.state.topics();
+  topics(): Iterable<{ readonly id: number; readonly name: string }> {
+    return this.#broker.replica.state.topics();
   }
 
   /** The lag of every consumer group. The state may change between two of them. */
   *groups(): Iterable<GroupLag> {
     const { newReaders, replica } = this.#broker;
     const readers = Map.groupBy(newReaders.all(), ({ topicId }) => topicId);
-    for (const topic of [...replica.state.topics()]) {
+    const ids = new Set([...replica.state.groups.topicIds(), ...readers.keys()]);
+    for (const id of [...ids].sort((one, other) => one - other)) {
+      const topic = replica.state.byId(id);
       // Only the leader has the records of a rocket topic.
-      if (topic.mode === "rocket" && !replica.isLeading) continue;
+      if (topic === undefined || (topic.mode === "rocket" && !replica.isLeading)) continue;
       const shown = new Set<string>();
       for (const { group } of readers.get(topic.id) ?? []) {
         shown.add(group);

@@ -123,7 +123,8 @@ export class Survey {
       const { name, partitions } = topic;
       const isSealed = topic.mode === "sealed";
       const written = isSealed ? sumOf(topic.writtenOffset) : undefined;
-      const bytes = sumOf(topic.bytesTotal.map((_, partition) => storedBytesOf(topic, partition)));
+      let bytes = 0;
+      for (let at = 0; at < partitions; at++) bytes += storedBytesOf(topic, at);
       const [heldBy, cost] = [this.#heldBy(topic), 1 + (partitions >> 4)];
       const refused = this.broker.firings.refusedIn(topic);
       yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, refused, cost };
@@ -160,6 +161,7 @@ export class Survey {
   }
 
   #heldBy(topic: Topic): TopicFinding["heldBy"] {
+    if (topic.ranges.size === 0) return undefined;
     const { state, time } = this.broker.replica;
     const [oldest] = Array.from(topic.ranges.keys())
       .flatMap((partition) => state.transactions.holding(topic, partition) ?? [])

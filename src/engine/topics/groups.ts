@@ -171,6 +171,11 @@ export class GroupTable {
     this.#forgotten.push(topic.drain()[Symbol.iterator]());
   }
 
+  /** The ids of the topics that have groups, in ascending order. */
+  topicIds(): number[] {
+    return [...this.#topics.keys()].sort((one, other) => one - other);
+  }
+
   /** Frees memory left by deleted topics and consumer groups. Handles at most `max` groups. */
   sweep(max: number): void {
     // Free nothing yet: a state-hash scan in progress may still have to read the consumer groups of a deleted topic.

@@ -135,6 +135,7 @@ export class ProducerTable {
 
   /** Removes the producers of a deleted topic. */
   forgetTopic(topicId: number): void {
+    if (!this.#sizes.has(topicId)) return;
     const view = this.#view;
     for (let row = ROW_FIXED_BYTES; row < this.#usedBytes; row += ROW_FIXED_BYTES)
       if (view.getUint32(row + BODY, true) === topicId && this.#link(row, OLDER) !== FREE)

@@ -4,8 +4,14 @@
 import { encodeText, putU64, viewOf } from "../../base/lib/codecs/bytes.ts";
 import type { PrintSum } from "../../base/lib/codecs/checksum.ts";
 import type { GroupWalk } from "./groups.ts";
+import type { RetentionRule } from "./retention.ts";
 import type { TopicsState } from "./state.ts";
 import type { Topic } from "./topic.ts";
+
+/** A topic's number of partitions, and the two limits of its rule. */
+const TOPIC_NUMBERS = 3;
+/** A partition's start offset, its written offset, and its two counts of bytes. */
+const PARTITION_NUMBERS = 4;
 
 /**
  * Adds up the hashes of topics, groups and idempotency keys as they were at one moment, in steps, while the state goes on
@@ -14,6 +20,10 @@ import type { Topic } from "./topic.ts";
 export class TopicsHash {
   readonly #sum: PrintSum;
   readonly #topics: Topic[];
+  /** What can change of each topic: the numbers of its partitions, then their count and its rule. Read from the end. */
+  readonly #figures: Float64Array;
+  #figureCount = 0;
+  readonly #partitionRules = new Map<Topic, ReadonlyMap<number, RetentionRule>>();
   readonly #groups: GroupWalk;
   /** The idempotency keys to hash. Their stored bytes never change, so later hashing steps can read them without a copy. */
   readonly #keys: Iterator<Uint8Array>;
@@ -24,7 +34,7 @@ export class TopicsHash {
 
   /**
    * Begins to hash the state of the topics. The caller must call `end`. Copies the offsets and sizes of all partitions,
-   * which takes some milliseconds for 100,000 partitions.
+   * which takes some tens of milliseconds for 250,000 topics.
    */
   constructor(state: TopicsState, sum: PrintSum) {
     this.#sum = sum;
@@ -42,14 +52,11 @@ export class TopicsHash {
     if (state.featureLevel > 0) sum.add(sum.print().number(state.featureLevel));
     const everywhere = state.ruleAt(undefined, undefined);
     sum.add(settings.bytes(this.#numbersOf(everywhere.ttlMs, everywhere.maxBytes)));
-    this.#topics = Array.from(state.topics(), (topic) => ({
-      ...topic,
-      startOffset: topic.startOffset.slice(),
-      writtenOffset: topic.writtenOffset.slice(),
-      bytesTotal: topic.bytesTotal.slice(),
-      bytesBelow: topic.bytesBelow.slice(),
-      partitionRules: new Map(topic.partitionRules),
-    }));
+    this.#topics = Array.from(state.topics());
+    this.#figures = new Float64Array(
+      TOPIC_NUMBERS * state.topicCount + PARTITION_NUMBERS * state.partitionCount,
+    );
+    for (const topic of this.#topics) this.#copy(topic);
     state.queues.addTo(sum);
     state.keyed.addTo(sum);
     state.groupRows.addTo(sum);
@@ -74,8 +81,7 @@ export class TopicsHash {
     while (left > 0) {
       const topic = this.#topics.pop();
       if (topic === undefined) break;
-      this.#addTopic(topic);
-      left -= topic.partitions;
+      left -= this.#addTopic(topic);
     }
     if (left > 0) left = this.#groups.step(left);
     for (; left > 0; left--) {
@@ -93,26 +99,44 @@ export class TopicsHash {
     return 0;
   }
 
-  #addTopic(topic: Topic): void {
+  #copy(topic: Topic): void {
+    const figures = this.#figures;
+    let at = this.#figureCount;
+    for (let partition = 0; partition < topic.partitions; partition++) {
+      figures[at++] = topic.startOffset[partition] ?? 0;
+      figures[at++] = topic.writtenOffset[partition] ?? 0;
+      figures[at++] = topic.bytesTotal[partition] ?? 0;
+      figures[at++] = topic.bytesBelow[partition] ?? 0;
+    }
+    figures[at++] = topic.partitions;
+    figures[at++] = topic.rule.ttlMs;
+    figures[at++] = topic.rule.maxBytes;
+    this.#figureCount = at;
+    if (topic.partitionRules.size > 0)
+      this.#partitionRules.set(topic, new Map(topic.partitionRules));
+  }
+
+  #takeFigures(count: number): Float64Array {
+    this.#figureCount -= count;
+    return this.#figures.subarray(this.#figureCount, this.#figureCount + count);
+  }
+
+  /** Returns the number of partitions that the topic had. */
+  #addTopic(topic: Topic): number {
     const sum = this.#sum;
     const shape = sum.print().bytes(encodeText(topic.name));
-    const { id, partitions, createdMs, rule } = topic;
-    shape.bytes(this.#numbersOf(id, partitions, createdMs, rule.ttlMs, rule.maxBytes));
+    const { id, createdMs } = topic;
+    const [partitions = 0, ttlMs = 0, maxBytes = 0] = this.#takeFigures(TOPIC_NUMBERS);
+    shape.bytes(this.#numbersOf(id, partitions, createdMs, ttlMs, maxBytes));
     sum.add(shape.bytes(encodeText(topic.mode)));
-    for (let partition = 0; partition < partitions; partition++) {
-      const numbers = this.#numbersOf(
-        id,
-        partition,
-        topic.startOffset[partition] ?? 0,
-        topic.writtenOffset[partition] ?? 0,
-        topic.bytesTotal[partition] ?? 0,
-        topic.bytesBelow[partition] ?? 0,
-      );
+    for (let partition = partitions - 1; partition >= 0; partition--) {
+      const numbers = this.#numbersOf(id, partition, ...this.#takeFigures(PARTITION_NUMBERS));
       const print = sum.print().bytes(numbers);
-      const own = topic.partitionRules.get(partition);
+      const own = this.#partitionRules.get(topic)?.get(partition);
       if (own !== undefined) print.bytes(this.#numbersOf(own.ttlMs, own.maxBytes));
       sum.add(print);
     }
+    return partitions;
   }
 
   #numbersOf(...values: readonly number[]): Uint8Array {

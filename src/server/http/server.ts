@@ -216,7 +216,7 @@ export class HttpServer implements NodeListener {
       /** Number of requests forwarded to the leader, by outcome. */
       forwarded: services.forwarder?.counts,
       /** Returns the records and bytes that were written to and read from a topic through this node. */
-      traffic: (topicId: number): Readonly<TopicTraffic> => services.traffic.of(topicId),
+      traffic: (topicId: number): Readonly<TopicTraffic> => services.traffic.seen(topicId),
     };
   }
 

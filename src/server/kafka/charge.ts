@@ -1,7 +1,6 @@
 // Estimates the memory that a request takes from its decoding to its reply. The figures are peaks of the process under a memory
 // limit, for the requests of `bench/growth.ts`.
 
-import { limits } from "../../base/config/mod.ts";
 import { viewOf } from "../../base/lib/codecs/bytes.ts";
 import type { WireReader } from "./wire/reader.ts";
 
@@ -28,6 +27,8 @@ const WITH_SETTINGS: Readonly<Record<string, string>> = {
   DescribeConfigs: "resources",
 };
 const SETTINGS_BYTES = 3200;
+/** Topics with equal settings share their bytes in a reply, so a longer list is charged only as its items. */
+const SETTINGS_CHARGED_MAX = 10_000;
 /** A text is decoded, and mostly repeated in the reply. Records stay in the request's own bytes. */
 const TEXT_FACTOR = 4;
 /** A topic in the subscription of a classic consumer, which the group decodes. It has at least 3 bytes there. */
@@ -57,7 +58,7 @@ export function chargeOf(name: string, request: unknown, { items, textBytes }: W
   return Math.max(
     items * (ITEM_BYTES.get(name) ?? USUAL_ITEM_BYTES),
     textBytes * TEXT_FACTOR,
-    Math.min(topics, limits.TOPICS_MAX) * SETTINGS_BYTES,
+    Math.min(topics, SETTINGS_CHARGED_MAX) * SETTINGS_BYTES,
     name === "JoinGroup" ? subscribedCount(request as Join) * SUBSCRIBED_BYTES : 0,
   );
 }

@@ -1,5 +1,6 @@
 // Metadata, DescribeTopicPartitions and DescribeCluster: the nodes, and the topics that a token covers. The Raft leader leads every partition.
 
+import { firstNames } from "../../base/lib/collections/first-names.ts";
 import type { Need } from "../../base/model/rights.ts";
 import type { KafkaBrokers, TopicView } from "../../engine/broker/mod.ts";
 import { isKafkasOwn, isName } from "../../engine/topics/mod.ts";
@@ -13,6 +14,7 @@ import { PAGE_PARTITIONS_MAX } from "./tuning.ts";
 import {
   bool,
   type Given,
+  ItemEncoder,
   int8,
   int16,
   int32,
@@ -29,6 +31,8 @@ import {
   withDefault,
 } from "./wire/fields.ts";
 
+/** The first flexible version of Metadata. */
+const FLEXIBLE_FROM = 9;
 /** The permitted operations, for a client that has not asked for them. */
 const operations = withDefault(-(2 ** 31), int32);
 /** Kafka's numbers of operations. A reply has a bit for each that is permitted. */
@@ -191,16 +195,30 @@ function nameError(call: ConnectionCall, name: string): number | undefined {
   return mayUse(call, "any", name) ? undefined : CODE.topicAuthorizationFailed;
 }
 
+/** There may be very many, so they are described and encoded in steps. */
+async function allTopics(
+  call: ConnectionCall,
+  shown: (topic: TopicView) => TopicReply,
+): Promise<readonly TopicReply[]> {
+  const { version } = call;
+  const encoded = new ItemEncoder(TOPIC, { version, isFlexible: version >= FLEXIBLE_FROM });
+  const pace = new Pace();
+  for (const topic of visibleTopics(call)) {
+    if (pace.isOver(topic.partitions)) await pace.rest();
+    encoded.add(shown(topic));
+  }
+  return encoded.list();
+}
+
 async function topicsOf(
   call: ConnectionCall,
   request: Request,
   notCreated: ReadonlyMap<string, number>,
-): Promise<TopicReply[]> {
+): Promise<readonly TopicReply[]> {
   const { broker, grant, version } = call;
   const shown = describer(call, version >= 10, request.wantsTopicOperations);
   const asked = request.topics;
-  if (asked === null || (version === 0 && asked.length === 0))
-    return visibleTopics(call).map(shown);
+  if (asked === null || (version === 0 && asked.length === 0)) return await allTopics(call, shown);
 
   const withId = topicFinder(broker);
   const seen = new Set<string>();
@@ -226,7 +244,7 @@ export const METADATA = api({
   name: "Metadata",
   key: 3,
   versions: [0, 12],
-  flexibleFrom: 9,
+  flexibleFrom: FLEXIBLE_FROM,
   request: REQUEST,
   reply: struct({
     throttleMs: since(3, int32),
@@ -300,13 +318,19 @@ export const DESCRIBE_TOPIC_PARTITIONS = api({
       return { topics: asked.map(({ name }) => ({ name, error: CODE.invalidRequest })) };
     // A node that may be behind must not say that a topic is gone.
     const missing = (await catchUp(call)) ? CODE.unknownTopicOrPartition : CODE.leaderNotAvailable;
-    const names = new Set((isAll ? visibleTopics(call) : asked).map(({ name }) => name));
+    const later = (isAll ? visibleTopics(call) : asked)
+      .map(({ name }) => name)
+      .filter((name) => name >= from.name);
     const { broker } = call;
     const shown = describer(call, true, true);
     const pace = new Pace();
     const topics: TopicReply[] = [];
     let left = Math.max(1, Math.min(partitionsMax, PAGE_PARTITIONS_MAX));
-    for (const name of [...names].filter((one) => one >= from.name).sort()) {
+    // The cursor's own topic may have no partition left, and one more name begins the next page.
+    const names = isAll ? firstNames(later, left + 2) : [...new Set(later)].sort();
+    for (const name of names) {
+      // Topics that are deleted meanwhile must not end the listing.
+      if (names.length < later.length && isAll && name === names.at(-1)) left = 0;
       if (left === 0) return { topics, next: { name, index: 0 } };
       if (pace.isOver()) await pace.rest();
       const [error, found] = [nameError(call, name), listedTopic(broker, name)];

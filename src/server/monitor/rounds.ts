@@ -216,7 +216,7 @@ export class Rounds {
       const message = `Transaction ${shortened(heldBy.id)} has been open for ${age}, and holds back the readers of ${topic}.`;
       this.#next.problems.push(problem("transaction_open", { topic }, message));
     }
-    const { recordsIn, recordsOut: read } = this.#traffic.of(topicId);
+    const { recordsIn, recordsOut: read } = this.#traffic.seen(topicId);
     const written = logged ?? recordsIn;
     let rates = this.topics.get(topicId);
     if (rates === undefined) {

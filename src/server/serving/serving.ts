@@ -103,7 +103,7 @@ export class Serving implements ServingDependencies {
     this.admission = new Admission(config, this.shares, this.memoryGate);
     this.replyMemory = new ReplyMemory(config.inflightBytesMax, this);
     this.deadlines = new WriteDeadlines(this.alarms, config.writeTimeoutMs);
-    this.traffic.topicIds = () => Array.from(this.liveBroker?.topics() ?? [], ({ id }) => id);
+    this.traffic.exists = (topicId) => this.liveBroker?.topicById(topicId) !== undefined;
   }
 
   get broker(): Broker {

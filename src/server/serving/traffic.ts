@@ -6,11 +6,13 @@ export class TopicTraffic {
   bytesOut = 0;
   #recordsIn = 0;
   #recordsOut = 0;
-  readonly #onRecords: () => void;
+  readonly #topicId: number;
+  readonly #owner: Pick<Traffic, "onRecords"> | undefined;
 
-  /** @param onRecords Called at each change of a count of records. */
-  constructor(onRecords: () => void = () => undefined) {
-    this.#onRecords = onRecords;
+  /** @param owner Hears of each change of a count of records. */
+  constructor(topicId = 0, owner?: Pick<Traffic, "onRecords">) {
+    this.#topicId = topicId;
+    this.#owner = owner;
   }
 
   get recordsIn(): number {
@@ -18,7 +20,7 @@ export class TopicTraffic {
   }
 
   set recordsIn(count: number) {
-    if (count !== this.#recordsIn) this.#onRecords();
+    if (count !== this.#recordsIn) this.#owner?.onRecords(this.#topicId);
     this.#recordsIn = count;
   }
 
@@ -27,7 +29,7 @@ export class TopicTraffic {
   }
 
   set recordsOut(count: number) {
-    if (count !== this.#recordsOut) this.#onRecords();
+    if (count !== this.#recordsOut) this.#owner?.onRecords(this.#topicId);
     this.#recordsOut = count;
   }
 }
@@ -35,12 +37,14 @@ export class TopicTraffic {
 /** The traffic counters of deleted topics are cleaned up only when at least this many topics have counters. */
 const TRAFFIC_MIN = 100;
 
+const NO_TRAFFIC: Readonly<TopicTraffic> = new TopicTraffic();
+
 /** The traffic counters of all topics. Metrics read them at each scrape. */
 export class Traffic {
   readonly #traffic = new Map<number, TopicTraffic>();
   #trafficMax = TRAFFIC_MIN;
-  /** Returns the ids of all existing topics, so that the traffic counters of deleted topics can be removed. */
-  topicIds: () => Iterable<number> = () => this.#traffic.keys();
+  /** Whether a topic exists, so that the traffic counters of deleted topics can be removed. */
+  exists: (topicId: number) => boolean = () => true;
   /** Called when records were written to or read from a topic. */
   onRecords: (topicId: number) => void = () => undefined;
 
@@ -49,9 +53,14 @@ export class Traffic {
     const known = this.#traffic.get(topicId);
     if (known !== undefined) return known;
     if (this.#traffic.size >= this.#trafficMax) this.#forgetDeleted();
-    const traffic = new TopicTraffic(() => this.onRecords(topicId));
+    const traffic = new TopicTraffic(topicId, this);
     this.#traffic.set(topicId, traffic);
     return traffic;
+  }
+
+  /** The same to read only, so that a topic without traffic needs no counters. */
+  seen(topicId: number): Readonly<TopicTraffic> {
+    return this.#traffic.get(topicId) ?? NO_TRAFFIC;
   }
 
   /** Number of topics that have traffic counters. */
@@ -61,9 +70,8 @@ export class Traffic {
 
   /** Removes the traffic counters of deleted topics, each time the number of counters has doubled. */
   #forgetDeleted(): void {
-    const live = new Set(this.topicIds());
     for (const topicId of this.#traffic.keys())
-      if (!live.has(topicId)) this.#traffic.delete(topicId);
+      if (!this.exists(topicId)) this.#traffic.delete(topicId);
     this.#trafficMax = 2 * this.#traffic.size + TRAFFIC_MIN;
   }
 }

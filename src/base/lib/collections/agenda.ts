@@ -4,6 +4,8 @@
 import { DeadlineHeap } from "./deadline-heap.ts";
 
 const HEAP_MIN = 16;
+/** More woken ids count as all. Otherwise an agenda that nobody takes from any more would keep every id that ever existed. */
+const WOKEN_MAX = 1 << 17;
 
 /** The ids that wait for a visit. At first, all do. */
 export class Agenda {
@@ -14,7 +16,7 @@ export class Agenda {
 
   /** The next `take` returns this id. */
   wake(id: number): void {
-    this.#woken?.add(id);
+    if ((this.#woken?.add(id).size ?? 0) > WOKEN_MAX) this.wakeAll();
   }
 
   /** The next `take` returns all ids. */
@@ -35,13 +37,16 @@ export class Agenda {
    * @param all Lists all ids, also of deleted things that the caller still remembers. It may repeat some.
    */
   take(nowMs: number, all: () => Iterable<number>): Float64Array {
-    const ids = this.#woken ?? new Set(all());
+    const ids = [...(this.#woken ?? all())];
     this.#woken = new Set();
     while (this.#due.soonestMs <= nowMs) {
       const id = this.#due.addressAt(0);
       this.wakeAt(id, Infinity);
-      ids.add(id);
+      ids.push(id);
     }
-    return Float64Array.from(ids).sort();
+    const sorted = new Float64Array(ids).sort();
+    let count = 0;
+    for (const id of sorted) if (count === 0 || id !== sorted[count - 1]) sorted[count++] = id;
+    return sorted.subarray(0, count);
   }
 }

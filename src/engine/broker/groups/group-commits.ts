@@ -63,7 +63,7 @@ export class GroupCommits {
     this.#shares = shares;
     const { groups } = replica.state;
     const partsBy = (amountOf: (topicId: number) => number) => () =>
-      Array.from(replica.state.topics(), ({ id }) => [this.#scopeOf(id), amountOf(id)] as const);
+      groups.topicIds().map((id) => [this.#scopeOf(id), amountOf(id)] as const);
     this.#offsets = shares.limit({
       name: "groups",
       max: groupsMax,

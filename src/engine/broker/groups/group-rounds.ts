@@ -91,9 +91,7 @@ export class GroupRounds {
       if (nowMs - this.#lastRoundMs < groupRoundMs) return;
       this.#lastRoundMs = nowMs;
       for (const id of this.kept.keys()) if (state.groups.sizeOf(id) === 0) this.kept.delete(id);
-      this.#topicIds = Array.from(state.topics(), ({ id }) => id).filter(
-        (id) => state.groups.sizeOf(id) > 0,
-      );
+      this.#topicIds = state.groups.topicIds();
     }
     let left = groupsPerCheckMax;
     while (left > 0) {

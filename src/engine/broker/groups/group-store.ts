@@ -113,7 +113,7 @@ export class GroupStore {
   /** Reads the groups that earlier leaders have left. Rows that no coordinator takes over are removed at the next tick. */
   load(): readonly LoadedGroup[] {
     const { state } = this.#replica;
-    for (const topicId of [KEYED_NO_TOPIC, ...Array.from(state.topics(), ({ id }) => id)])
+    for (const topicId of state.groupRows.topicIds(KEYED_TABLE.groupRow))
       for (const held of state.groupRows.all(KEYED_TABLE.groupRow, topicId)) {
         const row = { ...rowAt(held), value: held.value };
         const rows: Rows = this.#written.get(keyOf(row)) ?? new Map();

@@ -165,13 +165,14 @@ export async function listGroups(
   const slash = from?.indexOf("/") ?? -1;
   const [firstTopic, firstGroup] = [from?.slice(0, slash), from?.slice(slash + 1)];
   const { broker } = services;
-  const topics = Array.from(broker.topics())
+  const active = hasMembers ? [...broker.groupMembers.groups(), ...broker.newReaders.all()] : [];
+  const joined = Map.groupBy(active, (one) => one.topicId);
+  const topics = Array.from(new Set([...broker.readTopicIds(), ...joined.keys()]))
+    .flatMap((id) => broker.topicById(id) ?? [])
     .filter(({ name }) => covers(name) && (firstTopic === undefined || name >= firstTopic))
     .sort((one, other) => (one.name < other.name ? -1 : 1))
     .map((topic) => new PinnedTopic(services, topic));
   const groups: (ShownGroup | ShownQueue)[] = [];
-  const active = hasMembers ? [...broker.groupMembers.groups(), ...broker.newReaders.all()] : [];
-  const joined = Map.groupBy(active, (one) => one.topicId);
   let partitions = 0;
   /** Resolves to whether the page has room for all groups of the topic. */
   const add = async (topic: PinnedTopic): Promise<boolean> => {

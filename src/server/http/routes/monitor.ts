@@ -166,7 +166,7 @@ function topicsOf({ monitor }: HttpServices, grant: Grant) {
       ({ writes, reads, bytes }) =>
         (writes + reads - one.writes - one.reads || bytes - one.bytes) >= 0,
     );
-    busiest.splice(ahead + 1, 0, one);
+    if (ahead + 1 < BUSIEST_MAX) busiest.splice(ahead + 1, 0, one);
     if (busiest.length > BUSIEST_MAX) busiest.pop();
   }
   return {

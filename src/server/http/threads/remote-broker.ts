@@ -52,7 +52,7 @@ export class RemoteBroker implements WriteBroker {
 
   learn(name: string, id: number, state: number, batchBytesMax: number, isRocket: boolean): void {
     // Bound the cache of topic ids, so that creating and deleting topics endlessly cannot fill the memory.
-    if (this.#topics.size >= limits.TOPICS_MAX) this.#topics.clear();
+    if (this.#topics.size >= limits.THREAD_TOPICS_MAX) this.#topics.clear();
     const view = {
       id,
       name,

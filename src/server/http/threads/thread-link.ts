@@ -338,7 +338,7 @@ export class ThreadLink implements WriteOwner {
   #remember(id: number, name: string): void {
     this.#names.delete(id);
     this.#names.set(id, name);
-    if (this.#names.size > 2 * limits.TOPICS_MAX)
+    if (this.#names.size > 2 * limits.THREAD_TOPICS_MAX)
       this.#names.delete(this.#names.keys().next().value as number);
   }
 

@@ -32,8 +32,8 @@ export function forbidden(call: Call, need: Need, topic: string): Verdict | unde
   return refusal && { error: CODE.topicAuthorizationFailed, message: refusal.message };
 }
 
-/** Most items of one request that are looked at: enough to name every topic that exists, and as many new ones. */
-const ITEMS_MAX = 2 * limits.TOPICS_MAX;
+/** Most items of one request that are looked at. */
+const ITEMS_MAX = limits.KAFKA_CHANGED_TOPICS_MAX;
 const BEYOND: Verdict = {
   error: CODE.policyViolation,
   message: `One request changes at most ${ITEMS_MAX} topics`,

@@ -71,7 +71,7 @@ async function storedNames(call: Call): Promise<Set<string>> {
     }
     return undefined;
   };
-  for (const topic of [...call.broker.topics()]) {
+  for (const topic of call.broker.readTopicIds().flatMap((id) => call.broker.topicById(id) ?? [])) {
     if (!isListed(topic) || !call.grant.may("read", topic.name)) continue;
     let after: string | undefined;
     do after = await call.serving.reading.run(() => step(topic.id, after));

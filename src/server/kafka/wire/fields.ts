@@ -215,6 +215,26 @@ export function encoderAhead<T>(
   };
 }
 
+/** Encodes one long list item by item. Its result is like that of `encoderAhead`. */
+export class ItemEncoder<T> {
+  readonly #write: (writer: WireWriter, item: Given<T>) => void;
+  readonly #writer = new WireWriter();
+  #length = 0;
+
+  constructor(item: Field<T>, form: Form) {
+    this.#write = item.encoder(form);
+  }
+
+  add(item: Given<T>): void {
+    this.#write(this.#writer, item);
+    this.#length += 1;
+  }
+
+  list(): readonly Given<T>[] {
+    return new EncodedItems(this.#length, this.#writer.written()) as unknown as Given<T>[];
+  }
+}
+
 type Members = Readonly<Record<string, Field<unknown>>>;
 type Struct<M extends Members> = { readonly [Name in keyof M]: ValueOf<M[Name]> };
 

@@ -20,3 +20,10 @@ test("an agenda begins with all ids, and then has only those that are woken or d
   expect(take(2000)).toEqual([2, 9, 10, 100]);
   expect(take(Number.MAX_SAFE_INTEGER)).toEqual([]);
 });
+
+test("an agenda that nobody takes from forgets the ids of things that have come and gone", () => {
+  const agenda = new Agenda();
+  agenda.take(0, () => []);
+  for (let id = 0; id < 200_000; id++) agenda.wake(id);
+  expect([...agenda.take(0, () => [199_999])]).toEqual([199_999]);
+});

@@ -263,6 +263,7 @@ const TOPICS: Choices<NonNullable<NodeTuning["topics"]>> = {
   queueMergesKept: [],
   schedulePageBytes: [],
   schedulesFreedMax: [],
+  sharedValuesMax: [],
 };
 
 const KV: Choices<NonNullable<NodeTuning["kv"]>> = {

@@ -5,6 +5,7 @@ import { decodeLatin1 } from "../../base/lib/codecs/bytes.ts";
 import { type Fingerprint, PrintSum } from "../../base/lib/codecs/checksum.ts";
 import { memoized } from "../../base/lib/collections/memo.ts";
 import { type KeyedAddress, type KeyedCommand, NO_KEY } from "../../base/model/keyed-commands.ts";
+import { TOPICS_TUNING } from "./tuning.ts";
 
 /** A stored value with its place. */
 export type KeyedValue = KeyedAddress & { readonly value: Uint8Array };
@@ -12,10 +13,7 @@ export type KeyedValue = KeyedAddress & { readonly value: Uint8Array };
 /** Approximate memory of a stored value besides its bytes: its objects, its name and its entry in a map. */
 const OVERHEAD_BYTES = 320;
 /** The same for a sole value, which has no objects but its bytes. */
-const SOLE_OVERHEAD_BYTES = 100;
-/** So many different sole values are shared, up to this size. */
-const SHARED_MAX = 256;
-const SHARED_BYTES_MAX = 1024;
+const SOLE_OVERHEAD_BYTES = 160;
 
 /** The latest value of every key. */
 export class KeyedValues {
@@ -29,7 +27,10 @@ export class KeyedValues {
    * as its settings, and most are equal.
    */
   readonly #sole = new Map<number, Map<number, Uint8Array>>();
-  readonly #shared = memoized(SHARED_MAX, (text) => new Uint8Array(Buffer.from(text, "latin1")));
+  readonly #shared = memoized(
+    TOPICS_TUNING.sharedValuesMax,
+    (text) => new Uint8Array(Buffer.from(text, "latin1")),
+  );
   readonly #sum = new PrintSum();
 
   get(place: KeyedAddress): Uint8Array | undefined {
@@ -58,8 +59,7 @@ export class KeyedValues {
     this.#remove(command);
     if (command.kind === "keyedRemoved") return;
     const { value: given } = command;
-    const isShared = isSole(command) && given.length <= SHARED_BYTES_MAX;
-    const value = isShared ? this.#shared(decodeLatin1(given)) : new Uint8Array(given);
+    const value = isSole(command) ? this.#shared(decodeLatin1(given)) : new Uint8Array(given);
     const held = { table, topicId, partition, key: new Uint8Array(command.key), value };
     if (isSole(held)) innerOf(this.#sole, table).set(topicId, value);
     else innerOf(this.#byTopic, topicId).set(nameOf(held), held);

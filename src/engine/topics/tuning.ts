@@ -26,6 +26,8 @@ export interface TopicsTuning {
   readonly schedulePageBytes: number;
   /** Number of a deleted topic's schedules that one tick or one command frees. */
   readonly schedulesFreedMax: number;
+  /** Number of different settings, and of other small values, that topics can share. */
+  readonly sharedValuesMax: number;
 }
 
 /** The production sizes of the in-memory tables of consumer groups, idempotency keys and queue messages. */
@@ -41,4 +43,5 @@ export const TOPICS_TUNING: TopicsTuning = Object.freeze({
   settlementsKept: 1 << 16,
   schedulePageBytes: 1 << 16,
   schedulesFreedMax: 200,
+  sharedValuesMax: 256,
 });

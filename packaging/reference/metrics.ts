@@ -12,7 +12,10 @@ const SECTIONS: readonly (readonly [heading: string, names: RegExp])[] = [
   ["Backups and the bucket", /^(backup|bucket)/],
   ["Cluster", /^(ramforge|ha_|raft|log_clock|certificate)/],
   ["Memory and process", /^(build|memory|share|gc_|heap|code|event_loop|turn|process)/],
-  ["Disk", /^(disk|log|mmap|segment|archive|compact|compress|re[bcw]|damaged|missing|scrub|sort)/],
+  [
+    "Disk",
+    /^(disk|log|mmap|segment|archive|compact|compress|re[bcw]|damaged|missing|scrub|sort|eras)/,
+  ],
 ];
 
 /** A help text has no markup, so the names in it get that of code here. */

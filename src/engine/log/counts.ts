@@ -13,6 +13,7 @@ export function countsOf(segments: SegmentSet, maintenance: Maintenance) {
     reclaimableBytes: maintenance.reclaimer.reclaimable.count,
     sorting: maintenance.reclaimer.sorter.probe,
     keys: maintenance.keys.probe,
+    isErasing: maintenance.erasure.isRunning,
     reclaimRuns: probe.runs,
     reclaimedFiles: probe.files,
     reclaimedBytes: probe.bytes,

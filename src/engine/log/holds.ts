@@ -82,6 +82,19 @@ export class LogHolds {
     return first;
   }
 
+  /** The last entry that the bucket does not wait for, without a limit of size; `Infinity` if it waits for none. */
+  uploadedIndex(): number {
+    const { compacted } = this.#segments;
+    let first = Infinity;
+    for (const source of this.#sources)
+      for (const { holder, index, isExpired } of source()) {
+        const needed = index || compacted.index + 1;
+        if (holder === "bucket" && isExpired !== true && needed > compacted.index)
+          first = Math.min(first, needed);
+      }
+    return first - 1;
+  }
+
   /** Like `releasedIndex`, but the newest full segments stay too, for readers that have not said anything. */
   spareIndex(): number {
     const { segmentsKept } = this.#tuning;

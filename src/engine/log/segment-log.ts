@@ -78,6 +78,7 @@ export class SegmentLog {
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
   readonly purge: Purge;
+  readonly erasure: Maintenance["erasure"];
   readonly space: Maintenance["space"];
   readonly reclaimer: Maintenance["reclaimer"];
   readonly rewriter: Maintenance["rewriter"];
@@ -151,6 +152,7 @@ export class SegmentLog {
     this.indexes = this.#maintenance.indexes;
     ({ space: this.space, reclaimer: this.reclaimer, rewriter: this.rewriter } = this.#maintenance);
     this.purge = this.reclaimer.purge;
+    this.erasure = this.#maintenance.erasure;
     this.rewriter.syncedIndex = () => this.#syncedIndex;
     this.keys.seal = () => {
       const { active } = this.segments;

@@ -604,6 +604,13 @@ export class Replica {
     this.reads.close(refusal, "ofLeader");
   }
 
+  /** Begins to erase from this node's files what the applied entries have deleted. */
+  erase(): void {
+    const { appliedIndex: index, logger } = this;
+    logger.info("erasure_started", { index });
+    this.log.erasure.begin(index, () => logger.info("erasure_done", { index }));
+  }
+
   /** Tells the peers that this node is about to stop. It stands in no more elections, and hands over if it leads. */
   retire(): void {
     if (this.health.isStopping) return;

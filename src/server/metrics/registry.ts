@@ -380,6 +380,9 @@ const logMetrics = ({ node, mapped }: MetricsSources) => [
     "Disk space that reclaiming is about to free.",
     () => node().log().reclaimableBytes,
   ),
+  gauge("ayder_erasure_running", "1 while the node erases deleted data for an operator.", () =>
+    Number(node().log().isErasing),
+  ),
   counter("ayder_reclaim_runs_total", "Reclaim runs.", () => node().log().reclaimRuns),
   counter(
     "ayder_reclaimed_files_total",

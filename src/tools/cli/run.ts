@@ -9,6 +9,7 @@ import { certs } from "./certs.ts";
 import { checkConfig } from "./check-config.ts";
 import { claim } from "./commands/claim.ts";
 import { cluster } from "./commands/cluster.ts";
+import { erase } from "./commands/erase.ts";
 import { groups } from "./commands/groups.ts";
 import { keys } from "./commands/keys.ts";
 import { type Plan, runPlan } from "./commands/plan.ts";
@@ -159,6 +160,8 @@ async function run(
       return client(givenTo(name, argv, input), sql);
     case "cluster":
       return client(givenTo(name, argv, input), cluster);
+    case "erase":
+      return client(givenTo(name, argv, input), erase);
     case "status":
       return client(givenTo(name, argv, input), status);
     default:

@@ -462,7 +462,7 @@ export type CommandName = keyof typeof COMMANDS;
 
 /** The commands under the headings of `ayder help`. */
 export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandName[]>> = {
-  "Run a node": ["serve", "status", "cluster", "check-config", "healthcheck", "certs"],
+  "Run a node": ["serve", "status", "cluster", "erase", "check-config", "healthcheck", "certs"],
   "Write and read": ["produce", "consume", "tail", "import", "export", "sql", "kv"],
   "Manage topics and jobs": ["topics", "groups", "task", "queue", "schedules", "transactions"],
   "Back up and recover": ["backup", "verify", "restore", "inspect", "repair", "reload", "claim"],

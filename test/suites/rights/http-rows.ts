@@ -101,6 +101,8 @@ const NODE = [
   ofCluster("membership/remove"),
   ofCluster("transfer"),
   row("POST /admin/compact", onAll("admin")),
+  row("GET /admin/erase", onAll("admin")),
+  row("POST /admin/erase", onAll("admin")),
   row("POST /admin/sealed/gc", onAll("admin"), given({ max_age_ms: 86_400_000 })),
   row("GET /admin/backup", onAll("admin")),
   row("POST /admin/backup", onAll("admin"), { ...given({}), passes: ["missing_fields"] }),

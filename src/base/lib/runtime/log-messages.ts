@@ -99,6 +99,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   other_node_list: "Cannot form a cluster with a peer whose RF_HA_NODES differs",
   pack_trimmed: "Replaced a pack by one without its deleted records",
   pack_not_trimmed: "Cannot erase the deleted records of a pack",
+  erasure_started: "Began to erase deleted data from the files",
+  erasure_done: "Erased the deleted data from the files",
   erasure_delayed: "Deleted data is still in the files, so the next checkpoint has it too",
   oidc_key_unusable: "A key of OpenID Connect cannot verify signatures, and is left out",
   oidc_keys_failed: "Cannot load the keys of OpenID Connect",

@@ -71,7 +71,8 @@ export class Erasure {
       log.purge.begin({
         index,
         hasKeys: kv.lastNamespaceId > 0,
-        sparedIndex: () => this.#shipper.shipped,
+        // The purge can outlast the term, whose shipper then stands still.
+        sparedIndex: () => (term.isOver ? log.holds.uploadedIndex() : this.#shipper.shipped),
       });
     }
     if (index > this.#purgedIndex)

@@ -73,6 +73,8 @@ export class KeyCompactor {
   epoch = 0;
   /** Grows whenever the stored size of a compacted partition may have changed. */
   version = 0;
+  /** The last requested pass has removed every record that an entry up to this index replaces. */
+  strictIndex = 0;
   readonly #options: KeyCompactorOptions;
   #progress = new Map<number, KeyProgress>();
   readonly #schedule: KeySchedule;
@@ -95,6 +97,11 @@ export class KeyCompactor {
   /** Memory of the key map. */
   get mapBytes(): number {
     return this.#map?.byteLength ?? 0;
+  }
+
+  /** Whether a requested pass is due or running. */
+  get isAsked(): boolean {
+    return this.#isRequested || this.isHurried;
   }
 
   progressOf(key: number): KeyProgress {
@@ -204,7 +211,8 @@ export class KeyCompactor {
   /** A pass over all records of some partitions. It seals the active segment if that has some, and waits for holds. */
   *#thoroughPass(keys: readonly number[], floorOf: FloorOf): KeySteps {
     const { segments, holds, manifest, segmentBytes, tuning } = this.#options;
-    const { isHurried } = this;
+    const { isHurried, epoch } = this;
+    const sealedIndex = Math.max(this.#sealedIndex(Infinity), segments.compacted.index);
     const { base } = manifest.current;
     const isFree = this.#held === undefined;
     const newest = new Set(keys.flatMap((key) => segments.of(key).slice(-1)));
@@ -216,6 +224,8 @@ export class KeyCompactor {
     const lastIndex = Math.min(newestIndex, this.#sealedIndex(Infinity));
     holds.wantedIndex = lastIndex;
     const pass = yield* this.#pass(keys, floorOf, lastIndex, isFree ? tuning.keyPrepareMs : 0);
+    if (isHurried && epoch === this.epoch)
+      this.strictIndex = Math.min(sealedIndex, pass.skippedIndex - 1);
     const isHeld = pass.isHeld || !isFree;
     const isRequested = isHurried || this.#held?.isRequested === true;
     this.#held = isHeld ? { index: lastIndex, isRequested } : undefined;
@@ -232,7 +242,9 @@ export class KeyCompactor {
     floorOf: FloorOf,
     lastIndex: number,
     patienceMs: number,
-  ): KeySteps<Pick<KeyPass, "scannedBytes" | "copiedBytes"> & { readonly isHeld: boolean }> {
+  ): KeySteps<
+    Pick<KeyPass, "scannedBytes" | "copiedBytes" | "skippedIndex"> & { readonly isHeld: boolean }
+  > {
     const { segments, clusterId, tuning, manifest, holds, randomSalt } = this.#options;
     const baseIndex = (): number => manifest.current.base?.lastIndex ?? 0;
     yield* this.#until(() => {
@@ -287,7 +299,8 @@ export class KeyCompactor {
     const waitedMs = waited === undefined ? 0 : waited.toMs - waited.fromMs;
     this.#schedule.rest(this.#nowMs, this.#nowMs - startMs - waitedMs);
     if (epoch === this.epoch) this.#conclude(partitions, floorOf);
-    return { scannedBytes: pass.scannedBytes, copiedBytes: pass.copiedBytes, isHeld };
+    const { scannedBytes, copiedBytes, skippedIndex } = pass;
+    return { scannedBytes, copiedBytes, skippedIndex, isHeld };
   }
 
   #begin(key: number, rule: KeyRule, floor: number): PassPartition {

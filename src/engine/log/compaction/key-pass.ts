@@ -91,6 +91,8 @@ export class KeyPass {
   scannedBytes = 0;
   /** Bytes of other partitions that the pass has copied. */
   copiedBytes = 0;
+  /** The first entry of the oldest file that the pass had to leave out. */
+  skippedIndex = Infinity;
   readonly #options: PassOptions;
   readonly #map: KeyMap;
   #spill: FilterSpec["spill"];
@@ -205,8 +207,10 @@ export class KeyPass {
   }
 
   #skip(file: LiveSegment): void {
-    for (const { partition, firstOffset } of this.#rangesOf(file))
+    for (const { partition, firstOffset } of this.#rangesOf(file)) {
       partition.skippedFrom = Math.min(partition.skippedFrom, firstOffset);
+      this.skippedIndex = Math.min(this.skippedIndex, file.firstIndex);
+    }
   }
 
   /** Pairs of partition key and the offset from which the file's records are still to be mapped. */

@@ -38,6 +38,13 @@ export class Compressor {
     this.runner = new TaskRunner(options.jobs, () => options.space.isShort);
   }
 
+  /** Whether the file that is being compressed has left the log. Its unfinished copy is still on the disk. */
+  get hasLostSource(): boolean {
+    return (
+      this.runner.isBusy && this.#file !== undefined && !this.#options.segments.has(this.#file)
+    );
+  }
+
   /** About what the compression of the next file frees; none if no file is due. */
   gain(): DiskBytes {
     const file = this.#next();
@@ -46,7 +53,7 @@ export class Compressor {
 
   /** Takes the next step, if one is due. @param writtenBytes Bytes appended to the log since it was opened; likewise `readBytes`. */
   step(nowMs: number, writtenBytes: number, readBytes: number, mayBegin: boolean): void {
-    const { manifest, segments, tuning } = this.#options;
+    const { manifest, tuning } = this.#options;
     const { runner } = this;
     const rate = tuning.compressBytesPerSecond;
     const full = (rate * (nowMs - (this.#nowMs ?? nowMs))) / 1000;
@@ -58,7 +65,7 @@ export class Compressor {
       load === 0 && !isRead ? full : Math.min(full - load, full * tuning.compressBusyShare + load);
     // Neither an idle period nor a burst of writes counts for long.
     runner.allowance = Math.max(-rate, Math.min(runner.allowance + earned, rate / 4));
-    if (runner.isBusy && this.#file !== undefined && !segments.has(this.#file)) runner.cancel();
+    if (this.hasLostSource) runner.cancel();
     runner.continue();
     if (runner.isBusy || !mayBegin || (nowMs < this.#nextCheckMs && !this.#options.space.isShort))
       return;

@@ -43,6 +43,11 @@ export class DiskJobs {
     this.#pins.add(names);
   }
 
+  /** Whether the removal of a file waits for a reader. */
+  get hasPostponed(): boolean {
+    return this.#postponed.length > 0;
+  }
+
   isPinned(name: string): boolean {
     return this.#pins.values().some((pin) => pin.has(name));
   }

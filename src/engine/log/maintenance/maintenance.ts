@@ -42,6 +42,7 @@ import {
 } from "../live-segment.ts";
 import type { RepairHost } from "../peer-repair/incoming-files.ts";
 import type { IndexPages } from "../read/index-pages.ts";
+import { Erasure } from "../reclaim/erasure.ts";
 import type { Floors } from "../reclaim/live-size.ts";
 import { Reclaimer } from "../reclaim/reclaim.ts";
 import { Rewriter } from "../reclaim/rewriter.ts";
@@ -100,6 +101,7 @@ export class Maintenance {
   readonly compressor: Compressor;
   readonly rewriter: Rewriter;
   readonly reclaimer: Reclaimer;
+  readonly erasure: Erasure;
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
   /** Number of times since startup that incremental state snapshots were merged into a new full snapshot. */
@@ -177,6 +179,8 @@ export class Maintenance {
     this.reclaimer.sorter.isOn = limits.sorts === true;
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...deps, rewriter, isSparse });
+    const { compressor, keys, reclaimer } = this;
+    this.erasure = new Erasure({ ...deps, compressor, keys, purge: reclaimer.purge });
     this.#deadKeys = new DeadKeys(deps);
     const deriveJobOf = (file: LiveSegment): DeriveJob => this.#deriveJobOf(file);
     this.derived = new DerivedFiles({ ...deps, report, deriveJobOf });
@@ -286,6 +290,7 @@ export class Maintenance {
         : compressor.gain();
     if (allowed === "all") reclaimer.step(nowMs, floors, rival);
     compressor.step(nowMs, writtenBytes, readBytes, !isShort || !reclaimer.runner.isBusy);
+    this.erasure.step(nowMs);
   }
 
   /** Whether work is under way or due after which more space may be free. */

@@ -3,8 +3,9 @@
 // most, and none without such bytes.
 
 import type { KeyCompactor } from "../compaction/key-compactor.ts";
-import { isReleased, type LogHolds } from "../holds.ts";
+import { type Hold, isReleased, type LogHolds } from "../holds.ts";
 import { hasEntries, type LiveSegment } from "../live-segment.ts";
+import type { DiskSpace } from "../maintenance/space.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import type { Floors } from "./live-size.ts";
@@ -19,10 +20,17 @@ export interface PurgeRequest {
   readonly sparedIndex: () => number;
 }
 
+/** What holds up a purge or an erasure: a reader of entries, a reader of files, lack of space, or a damaged file. */
+export interface Obstacle {
+  readonly kind: Hold["holder"] | "backup" | "disk" | "damage";
+  readonly nodeId?: string | undefined;
+}
+
 interface PurgeOptions {
   readonly segments: SegmentSet;
   readonly holds: LogHolds;
   readonly keys: Pick<KeyCompactor, "seal">;
+  readonly space: Pick<DiskSpace, "isShort">;
   readonly tuning: LogTuning;
 }
 
@@ -42,9 +50,34 @@ export class Purge {
     return this.#request === undefined;
   }
 
-  /** Begins a purge, in place of one that is running. */
+  /** The files that are not known to be clean. */
+  get filesLeft(): number {
+    return this.#options.segments.all().filter((file) => this.#isOpen(file)).length;
+  }
+
+  /** Why the next file cannot be rewritten now. */
+  get obstacles(): Obstacle[] {
+    const { holds, space } = this.#options;
+    const file = this.#dirty;
+    // On a short disk, the reclaimer may not come to the purge at all.
+    const found: Obstacle[] = space.isShort ? [{ kind: "disk" }] : [];
+    if (file === undefined) return found;
+    if (file.isDamaged || file.isRepairing) found.push({ kind: "damage" });
+    for (const { holder: kind, nodeId, index } of holds.all(true))
+      if (kind !== "bucket" && !isReleased(file, index - 1)) found.push({ kind, nodeId });
+    const uploaded = Math.min(holds.uploadedIndex(), this.#request?.sparedIndex() ?? Infinity);
+    if (!isReleased(file, uploaded)) found.push({ kind: "bucket" });
+    return found;
+  }
+
+  /** Begins a purge. It includes the one that is running, so that `isDone` holds for both callers. */
   begin(request: PurgeRequest): void {
-    this.#request = request;
+    const { index = 0, hasKeys = false } = this.#request ?? {};
+    this.#request = {
+      ...request,
+      index: Math.max(index, request.index),
+      hasKeys: hasKeys || request.hasKeys,
+    };
     this.#clean = new WeakSet();
   }
 
@@ -69,15 +102,20 @@ export class Purge {
     return isReleased(file, index) ? file : undefined;
   }
 
+  /** Whether a file is part of the purge, and not known to be clean. */
+  #isOpen(file: LiveSegment): boolean {
+    // The first entry of a log has no data, and its segment is never reclaimed.
+    const isEmpty = file.chain.index <= 1 || (file.kind === "log" && !hasEntries(file));
+    return !isEmpty && file.firstIndex <= (this.#request?.index ?? -1) && !this.#clean.has(file);
+  }
+
   /** The oldest file with dead bytes. It looks at a limited number of partitions, and ends the purge after the last file. */
   #find({ floorOf }: Floors): LiveSegment | undefined {
     const request = this.#request;
     if (request === undefined) return undefined;
     let left = this.#options.tuning.rangesPerStepMax;
     for (const file of this.#options.segments.all()) {
-      // The first entry of a log has no data, and its segment is never reclaimed.
-      const isEmpty = file.chain.index <= 1 || (file.kind === "log" && !hasEntries(file));
-      if (isEmpty || file.firstIndex > request.index || this.#clean.has(file)) continue;
+      if (!this.#isOpen(file)) continue;
       if (left <= 0) return undefined;
       if (request.hasKeys && file.kind === "log") return file;
       for (const { key, firstOffset } of file.index.ranges()) {

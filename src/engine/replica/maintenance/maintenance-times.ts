@@ -53,7 +53,8 @@ export class MaintenanceTimes {
   isResting(nowMs: number, appliedIndex: number, isSearching: boolean): boolean {
     const { log, tuning } = this.#consensus;
     const progress = appliedIndex + log.syncedIndex + log.jobs.begunCount;
-    const hasWork = isSearching || log.space.isShort || log.reclaimer.hasWork;
+    const hasWork =
+      isSearching || log.space.isShort || log.reclaimer.hasWork || log.erasure.isRunning;
     if (hasWork || progress !== this.#progress) this.#stirredMs = nowMs;
     this.#progress = progress;
     return nowMs - this.#stirredMs > tuning.restAfterMs;

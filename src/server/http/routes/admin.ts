@@ -14,6 +14,7 @@ import {
 import { CollectBody } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
 import { withJson } from "../with-json.ts";
+import { eraseRoutes } from "./erase.ts";
 
 const STATUS: RouteDoc = {
   method: "GET",
@@ -128,6 +129,7 @@ export function adminRoutes(services: HttpServices): readonly Route[] {
       services.broker.compact();
       return succeed(textReply('{"result":"compaction_started","async":true}'));
     }),
+    ...eraseRoutes(services),
     guarded(services, COLLECT, (call) =>
       withJson(services, call, CollectBody, async (body) => {
         if (body.max_age_ms === undefined && body.max_bytes === undefined) {

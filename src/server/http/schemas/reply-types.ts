@@ -4,6 +4,7 @@
 import type { GenericSchema, InferOutput } from "valibot";
 import type { BatchReply } from "./batch.ts";
 import type { DecodeRecordsReply } from "./decode.ts";
+import type { ErasureReply } from "./erasure.ts";
 import type { HooksReply } from "./hooks.ts";
 import type { JobSearchReply, QueueHistoryReply } from "./job-search.ts";
 import type { OpenTransactionsReply } from "./kafka-transactions.ts";
@@ -179,6 +180,8 @@ export type ClusterReply = Reply<typeof MembershipReply>;
 export type Membership = ClusterReply["membership"];
 /** A member of a cluster. */
 export type ClusterMember = Membership["nodes"][number];
+/** How far the erasure of a node is. */
+export type Erasure = Reply<typeof ErasureReply>;
 /** The problems of the cluster. */
 export type ProblemList = Reply<typeof ProblemsReply>;
 /** One problem. */

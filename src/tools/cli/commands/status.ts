@@ -69,8 +69,16 @@ export async function membershipOf(session: Session): Promise<Wire.Membership> {
   await consult(connection, "?leader=1", connection.promptly.attemptsMax);
   // A node that was removed knows no leader.
   for (const url of access.urls) if (best.leader_id === null) await directly(url);
-  const url = URL.parse(leaderIn(best)?.http_addr ?? "");
-  // The token must not leave TLS.
-  if (url?.protocol === "https:" || url?.protocol === access.urls[0].protocol) await directly(url);
+  const url = safeUrlOf(session, leaderIn(best));
+  if (url !== undefined) await directly(url);
   return best;
+}
+
+/** The address of a member, unless the token would leave TLS there. */
+export function safeUrlOf(
+  { access }: Session,
+  member: Wire.ClusterMember | undefined,
+): URL | undefined {
+  const url = URL.parse(member?.http_addr ?? "");
+  return url?.protocol === "https:" || url?.protocol === access.urls[0].protocol ? url : undefined;
 }

@@ -502,4 +502,19 @@ export const CLIENT_COMMANDS = {
       "ayder cluster transfer node1",
     ],
   },
+  erase: {
+    summary: "Erase deleted data from the files of every member, and wait until that is done.",
+    details:
+      "It deletes nothing itself: it rewrites the files that still have what was deleted or overwritten before. It fails, and names the member, if one is down or held up. The members go on if you interrupt it (ayder docs security).",
+    arguments: [],
+    options: {
+      timeout: {
+        summary: "How long to wait for a member that is down or held up. Erasing may take longer.",
+        value: "TIME",
+        fallback: "1m",
+      },
+      ...CLIENT_OPTIONS,
+    },
+    examples: ["ayder erase", "ayder erase --timeout 15m"],
+  },
 } as const satisfies Readonly<Record<string, CommandSpec>>;

@@ -20,6 +20,7 @@ const LEADER = "https://leader.example:1109";
 const LOCAL = [
   "POST /admin/backup",
   "POST /admin/compact",
+  "POST /admin/erase",
   "POST /auth/token",
   "POST /broker/decode",
   "POST /broker/join",
@@ -96,6 +97,7 @@ describe("every write route", () => {
       "POST /admin/backup",
       "POST /admin/bucket/claim",
       "POST /admin/compact",
+      "POST /admin/erase",
       "POST /admin/kafka/transactions/abort",
       "POST /admin/sealed/gc",
       "POST /auth/token",
@@ -139,7 +141,7 @@ describe("every write route", () => {
       const redirects = Object.keys(responses).filter((status) => status.startsWith("3"));
       expect([route, redirects]).toEqual([
         route,
-        /^POST .(admin.(backup|compact)|auth.token)$/.test(route) ? [] : ["307", "308"],
+        /^POST .(admin.(backup|compact|erase)|auth.token)$/.test(route) ? [] : ["307", "308"],
       ]);
     }
   });

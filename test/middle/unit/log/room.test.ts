@@ -124,6 +124,71 @@ test("a purge waits for room to seal the active segment", () => {
   expect(pass(node).replica.log.purge.isDone).toBe(true);
 });
 
+/** A node with a deleted topic among live records. `hasSecret` tells whether a file still has its record. */
+function withDeletedTopic() {
+  const { node, topicId } = filled(OFF, 100);
+  node.produce(node.topic("chat", 1), "the-secret");
+  for (let i = 100; i < 200; i++) node.produce(topicId, event(i));
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("chat")!));
+  return { node: pass(node), topicId };
+}
+
+function hasSecret({ disk: { files } }: SimNode): boolean {
+  return files.list().some((name) => {
+    const bytes = Buffer.alloc(files.size(name) ?? 0);
+    files.read(name, 0, bytes);
+    return bytes.includes("the-secret");
+  });
+}
+
+test("an erasure says that it waits for disk space, and ends when there is some", () => {
+  const { node, topicId } = withDeletedTopic();
+  const { log } = node.replica;
+  node.disk.files.freeBytesLimit = 20_000;
+  pass(node).replica.erase();
+  pass(node, 5000);
+  expect(log.erasure.status).toMatchObject({ state: "running", obstacles: [{ kind: "disk" }] });
+  node.disk.files.freeBytesLimit += 8 * SEGMENT;
+  node.until(() => !log.erasure.isRunning);
+  expect(hasSecret(node)).toBe(false);
+  expect(node.texts(topicId)).toHaveLength(200);
+});
+
+test("an erasure is not done while a backup keeps a replaced file", () => {
+  const { node } = withDeletedTopic();
+  const { log } = node.replica;
+  const pinned = new Set(node.disk.files.list());
+  log.jobs.pin(pinned);
+  node.replica.erase();
+  pass(node, 10_000);
+  expect(log.erasure.status).toMatchObject({ state: "running", obstacles: [{ kind: "backup" }] });
+  expect(hasSecret(node)).toBe(true);
+  log.jobs.release(pinned);
+  node.until(() => !log.erasure.isRunning);
+  expect(hasSecret(node)).toBe(false);
+});
+
+test("an erasure spares what the bucket lacks, and a smaller purge of the backup does not end it", () => {
+  const { node } = withDeletedTopic();
+  const { log } = node.replica;
+  let index = 1;
+  log.holds.add(() => [{ holder: "bucket", index }]);
+  node.replica.erase();
+  pass(node, 5000);
+  expect(log.erasure.status).toMatchObject({ state: "running", obstacles: [{ kind: "bucket" }] });
+  expect(log.firstIndex).toBe(1);
+  log.purge.begin({ index: 2, hasKeys: false, sparedIndex: () => Infinity });
+  index = node.replica.appliedIndex + 1;
+  node.until(() => !log.erasure.isRunning);
+  expect(hasSecret(node)).toBe(false);
+});
+
+test("an erasure of a log without data ends", () => {
+  const node = SimNode.ready(simDisk(), { limits: OFF });
+  node.replica.erase();
+  expect(pass(node).replica.log.erasure.status.state).toBe("done");
+});
+
 test("a rewrite decompresses each block of its source once to measure and once to copy, however many partitions it has", () => {
   const { node } = filled(ON, 100, 16);
   const plainBytes = node.replica.log.segments.all()[0]?.position ?? 0;

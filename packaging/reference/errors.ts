@@ -32,7 +32,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
     "It lacks a [right](../operating/security.md#permissions) for the request, its topic or its group. For a user, `right` names it.",
   not_found: '`"expired":true` means that a key existed and has recently expired.',
   topic_not_found:
-    "A consume treats a missing topic as empty, and a tail without `until=end` waits for it. A produce creates it, except with `RF_AUTO_CREATE_TOPICS=0` or an `expected_offset` above 0.",
+    "A consume treats a missing topic as empty, and a tail without `until=end` waits for it. A produce creates it, except with `RF_AUTO_CREATE_TOPICS=0` or an `expected_offset` above 0. With `existing=1`, all three get this error. The topic may have expired.",
   partition_not_found: "The topic has only `partitions` partitions.",
   schedule_not_found:
     "For a run or a pause, a timer that has fired and a schedule that has ended count as missing.",
@@ -42,7 +42,11 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
     "`expected` and `current` have both versions of the key. For a schedule with `if_absent`, another schedule has its name.",
   not_a_counter: "`add` has changed nothing.",
   topic_exists:
-    "The request has `strict=1`, and `differs` lists those settings. With `if_absent=1`, any existing topic is refused.",
+    "The request has `strict=1`, or is a produce with `partitions` or `expire_after_ms`, and `differs` lists those settings. With `if_absent=1`, any existing topic is refused.",
+  topic_closed:
+    "A closed topic takes no record, schedule, work queue or dead letter, and cannot be opened again. A repeat under an idempotency key still gets its first reply. Kafka's producers get `POLICY_VIOLATION`.",
+  topic_in_use:
+    "The message names the work queue, the schedules, the dead letters or the open transaction. Delete or end that first. Nothing of the request was stored.",
   node_exists:
     "`node_id`, `advertise_addr` and `priority` describe the member that conflicts with the request.",
   offset_mismatch:

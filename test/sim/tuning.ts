@@ -122,6 +122,10 @@ const BROKER: Choices<BrokerTuning> = {
   groupRoundMs: [0, 1000],
   groupsPerCheckMax: [1, 3],
 
+  expiriesPerStepMax: [1, 3, 1000],
+  quietMarkMs: [0, 100, 60_000],
+  expiryGraceMs: [0, 300],
+  expiryRetryMs: [50, 500],
   retentionPassMs: [0],
   partitionsPerStepMax: [1, 3],
   retentionStepBytes: [1, 1000],

@@ -26,6 +26,8 @@ export const ERROR_CODES = [
   "cas_mismatch",
   "not_a_counter",
   "topic_exists",
+  "topic_closed",
+  "topic_in_use",
   "node_exists",
   "offset_mismatch",
   "out_of_sequence",

@@ -20,6 +20,8 @@ export const FEATURE = {
   groupStarts: 10,
   /** A cluster has more than 10,000 topics, and a checkpoint names those without packs only by ranges of ids. */
   manyTopics: 10,
+  /** A topic can be closed, and can expire (`topic-end.ts`). */
+  topicEnds: 10,
 } as const;
 
 /** The highest feature level that this program supports. */

@@ -53,6 +53,8 @@ export const KEYED_TABLE = {
   deletionMarks: 23,
   /** The positions of a group in the partitions where it has no commit (`group-starts.ts`). */
   groupStarts: 24,
+  /** Whether a topic is closed, and since when it is quiet (`topic-end.ts`). */
+  topicEnd: 25,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -32,6 +32,8 @@ export interface ProduceRequest {
   isEncoded?: boolean;
   /** Whether the client may create the topic again, if an HTTP thread has missed its deletion. */
   mayCreate?: boolean;
+  /** Whether the topic is closed in the same entry. */
+  closes?: boolean;
 }
 
 /** Returns a blank produce request for the caller to fill in: no topic, any partition, one empty record. */
@@ -50,6 +52,7 @@ export const emptyRequest = (): ProduceRequest => ({
   count: 1,
   isEncoded: false,
   mayCreate: false,
+  closes: false,
 });
 
 /** Records for one partition that are encoded already, without timestamp deltas, or a whole batch. The broker keeps no reference, so one object can be reused. */

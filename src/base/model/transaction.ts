@@ -92,6 +92,8 @@ export interface Transaction {
   readonly settle: readonly TransactionAck[];
   /** Each names another schedule. */
   readonly schedules?: readonly ScheduleChange[];
+  /** The topics that are closed after their records. */
+  readonly close?: readonly string[];
   readonly ack: Ack;
 }
 

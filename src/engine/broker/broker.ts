@@ -26,7 +26,7 @@ import { logIdOf } from "../../base/model/repair-commands.ts";
 import { Shares } from "../../base/model/shares.ts";
 import { partitionKey } from "../log/mod.ts";
 import { type Replica, topicRecordsKey } from "../replica/mod.ts";
-import { NO_SETTINGS, type Topic, type TopicRequest } from "../topics/mod.ts";
+import { NO_SETTINGS, quietSinceOf, type Topic, type TopicRequest } from "../topics/mod.ts";
 import { Backups } from "./backups.ts";
 import { type ControlLimits, Controls } from "./controls.ts";
 import { Deletions } from "./deletions.ts";
@@ -65,13 +65,16 @@ import { Schedules } from "./schedules/schedules.ts";
 import { beginStateHash, hashState } from "./state-hash.ts";
 import { findTime } from "./time-search.ts";
 import { onlyOutcome, TopicChanges } from "./topic-changes.ts";
+import { closeTopic } from "./topic-ends.ts";
+import { TopicExpiry } from "./topic-expiry.ts";
 import { Transactions } from "./transactions.ts";
 import { BROKER_TUNING, type BrokerTuning } from "./tuning.ts";
 import { waitFor, waitForKeys, waitForTopic, wakeReaders } from "./waits.ts";
 
 /** A topic as a request sees it. It may be deleted during a wait, so a listener that waits keeps a `PinnedTopic`. */
 export type TopicView = Readonly<
-  Pick<Topic, "id" | "name" | "partitions" | "mode"> & Partial<Pick<Topic, "isBeingDeleted">>
+  Pick<Topic, "id" | "name" | "partitions" | "mode"> &
+    Partial<Pick<Topic, "isBeingDeleted" | "end">>
 >;
 
 /** The broker of one node: the entry point through which the HTTP API reads and writes topics, groups and keys. */
@@ -104,6 +107,7 @@ export class Broker {
   readonly kafkaBrokers: BrokerNumbers;
   readonly batches: BatchProducer;
   readonly topicChanges: TopicChanges;
+  readonly topicExpiry: TopicExpiry;
   readonly groupChanges: GroupChanges;
   readonly keyValues: KeyValues;
   readonly keyReads: KeyReads;
@@ -145,6 +149,7 @@ export class Broker {
     this.groupChanges = groups.changes;
     this.controls = new Controls(replica, limits);
     this.topicChanges = new TopicChanges(replica, this.controls, limits, shares);
+    this.topicExpiry = new TopicExpiry(replica, this.controls, tuning);
     this.wantedTopics = new WantedTopics(replica, this.topicChanges);
     const { controls, keyValues, producer, sequences } = this;
     const { rules } = producer;
@@ -203,6 +208,7 @@ export class Broker {
         if (!isResting) later(() => this.shares.pool.check());
         later(() => this.keyValues.tick());
         this.retentionPass.step(later);
+        later(() => this.topicExpiry.tick());
         later(() => {
           this.groupRounds.tick();
           members.tick();
@@ -397,6 +403,18 @@ export class Broker {
     return this.topicChanges.create([request]).then(onlyOutcome);
   }
 
+  /** Closes a topic without a record. */
+  closeTopic(name: string): Promise<Result<undefined, Refusal>> {
+    return closeTopic(this.replica, name);
+  }
+
+  /** The log time before which a topic does not expire; undefined if it has no expiry. */
+  expiresMs(topicId: number): number | undefined {
+    const topic = this.replica.state.byId(topicId);
+    if (!topic?.settings.expireAfterMs) return undefined;
+    return (quietSinceOf(topic) ?? this.now()) + topic.settings.expireAfterMs;
+  }
+
   topicSettings(topicId: number) {
     return this.replica.state.byId(topicId)?.settings ?? NO_SETTINGS;
   }
@@ -437,7 +455,7 @@ export class Broker {
   }
 
   /**
-   * Calls `wake` once, asynchronously, when the partition has a record at `offset` or the topic was deleted. Returns a function
+   * Calls `wake` once, asynchronously, when the partition has a record at `offset` or the topic is closed or deleted. Returns a function
    * that cancels the call, as do `onTopic` and `onKeyChange`.
    */
   onRecords(topicId: number, partition: number, offset: number, wake: () => void): () => void {

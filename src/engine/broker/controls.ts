@@ -1,5 +1,8 @@
-// Changes topics, start offsets and retention rules. Requests are evaluated one at a time against applied state, so
-// that every refusal is based on committed data and every logged command contains the already decided result.
+// Changes topics, start offsets and retention rules. Requests are evaluated against applied state, so that every refusal is
+// based on committed data and every logged command contains the already decided result.
+//
+// Most requests therefore run alone. The creation or deletion of one topic depends only on its name, so those of different
+// names run together, and share entries as writes do.
 
 import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
@@ -27,7 +30,19 @@ import { TOO_MANY } from "./settled.ts";
 /** The leader's decision on a request: an immediate answer, or commands to log and the answer to give once they are applied. */
 type Evaluated<T> =
   | { readonly answer: Result<T, Refusal> }
-  | { readonly commands: readonly ControlCommand[]; readonly outcome: () => Result<T, Refusal> };
+  | {
+      readonly commands: readonly ControlCommand[];
+      /** Called with the index of their entry, before any other request is evaluated. */
+      readonly logged?: (index: number) => void;
+      readonly outcome: () => Result<T, Refusal>;
+    };
+
+/** A request that waits for its turn. */
+interface Waiting {
+  /** Set if it depends on no other topic. */
+  readonly onlyTopic: string | undefined;
+  readonly run: () => void;
+}
 
 /** Limits that the leader checks before it proposes a change of topics or consumer groups. */
 export interface ControlLimits {
@@ -67,17 +82,20 @@ type Deleted = Result<{ readonly deletedCount: number; readonly freedBytes: numb
 
 const NOTHING_DELETED = { deletedCount: 0, freedBytes: 0 };
 
-/** Handles requests that change topics, start offsets and retention rules, one at a time. */
+/** Handles requests that change topics, start offsets and retention rules. */
 export class Controls {
   /** Replaced on a node that has a bucket. */
   packs: PackedFloors = { bytesBelow: noBucket, advance: noBucket };
   readonly #replica: Replica;
   readonly shares: Shares;
   readonly #limit: SharedLimit;
-  /** Queued requests by the owner of their topic. Each waits until the previous one is answered, and the owners take turns. */
-  readonly #queues = new Map<Scope, (() => void)[]>();
+  /** Queued requests by the owner of their topic. The owners take turns. */
+  readonly #queues = new Map<Scope, Waiting[]>();
   #queued = 0;
+  /** Whether a request runs that must run alone. */
   #isBusy = false;
+  /** The topics whose creation or deletion is not applied yet. */
+  readonly #changing = new Set<string>();
   #isDraining = false;
 
   constructor(replica: Replica, limits: ControlLimits) {
@@ -94,8 +112,13 @@ export class Controls {
   /**
    * Queues a request to change topics or retention, and evaluates it once all earlier such requests of its scope are applied.
    * @param topic The name whose owner it counts for. Undefined: the node's own request.
+   * @param isOwnTopicOnly Whether it neither reads nor changes another topic. It then waits for no other such request.
    */
-  submit<T>(evaluate: () => Evaluated<T>, topic?: string): Promise<Result<T, Refusal>> {
+  submit<T>(
+    evaluate: () => Evaluated<T>,
+    topic?: string,
+    isOwnTopicOnly = false,
+  ): Promise<Result<T, Refusal>> {
     const owner = topic === undefined ? ALL_TOPICS : this.shares.ownerOfName(topic);
     if (!this.#limit.fits(owner)) {
       const { fields, sentence } = this.#limit.refused(owner);
@@ -104,31 +127,49 @@ export class Controls {
     const queue = this.#queues.get(owner) ?? [];
     this.#queues.set(owner, queue);
     this.#queued += 1;
+    const onlyTopic = isOwnTopicOnly ? topic : undefined;
     return new Promise((resolve) => {
-      queue.push(() => {
-        const replica = this.#replica;
-        const gate = replica.gate.refusal;
-        if (gate !== undefined) return this.#finish(() => resolve(fail(gate)));
-        const lost = (refusal: Refusal): void => this.#finish(() => resolve(fail(refusal)));
-        const evaluated = evaluate();
-        if ("answer" in evaluated) {
-          const { answer } = evaluated;
-          replica.confirm(() => this.#finish(() => resolve(answer)), lost);
-          return;
-        }
-        const index = replica.writes.propose(evaluated.commands);
-        replica.callbacks.answer(
-          index,
-          () => resolve(evaluated.outcome()),
-          (refusal) => resolve(fail(refusal)),
-          { needsState: true },
-        );
-        // The queue does not wait for an outcome that comes after the lead.
-        const next = (): void => this.#finish(() => undefined);
-        replica.callbacks.add(index, next, next);
-      });
+      queue.push({ onlyTopic, run: () => this.#run(evaluate, onlyTopic, resolve) });
       this.#next();
     });
+  }
+
+  #run<T>(
+    evaluate: () => Evaluated<T>,
+    onlyTopic: string | undefined,
+    resolve: (outcome: Result<T, Refusal>) => void,
+  ): void {
+    const replica = this.#replica;
+    const gate = replica.gate.refusal;
+    const evaluated = gate === undefined ? evaluate() : { answer: fail(gate) };
+    const isChanging = onlyTopic !== undefined && "commands" in evaluated;
+    if (isChanging) this.#changing.add(onlyTopic);
+    this.#isBusy = onlyTopic === undefined;
+    const finish = (outcome?: Result<T, Refusal>): void => {
+      if (isChanging) this.#changing.delete(onlyTopic);
+      if (onlyTopic === undefined) this.#isBusy = false;
+      this.#queued -= 1;
+      if (outcome !== undefined) resolve(outcome);
+      this.#next();
+    };
+    if ("answer" in evaluated) {
+      const answer = (): void => finish(evaluated.answer);
+      if (gate !== undefined) answer();
+      else replica.confirm(answer, (refusal) => finish(fail(refusal)));
+      return;
+    }
+    const { commands } = evaluated;
+    const index = isChanging ? replica.writes.add(...commands) : replica.writes.propose(commands);
+    evaluated.logged?.(index);
+    replica.callbacks.answer(
+      index,
+      () => resolve(evaluated.outcome()),
+      (refusal) => resolve(fail(refusal)),
+      { needsState: true },
+    );
+    // The queue does not wait for an outcome that comes after the lead.
+    const next = (): void => finish();
+    replica.callbacks.add(index, next, next);
   }
 
   /** Runs the queued topic and retention requests. Uses a loop instead of recursion, because thousands may be answered at once. */
@@ -137,21 +178,17 @@ export class Controls {
     this.#isDraining = true;
     // An owner that is put back at the end is visited again.
     for (const [owner, queue] of this.#queues) {
-      if (this.#isBusy) break;
-      const run = queue.shift();
+      const { onlyTopic, run } = queue[0] as Waiting;
+      const changing = this.#changing;
+      // Nothing passes a request that waits, or one that must run alone would never get its turn.
+      if (this.#isBusy || (onlyTopic === undefined ? changing.size > 0 : changing.has(onlyTopic)))
+        break;
+      queue.shift();
       this.#queues.delete(owner);
       if (queue.length > 0) this.#queues.set(owner, queue);
-      this.#queued -= 1;
-      this.#isBusy = true;
-      run?.();
+      run();
     }
     this.#isDraining = false;
-  }
-
-  #finish(answer: () => void): void {
-    this.#isBusy = false;
-    answer();
-    this.#next();
   }
 
   /** Deletes a topic with all its records. A later topic of the same name is not affected. */
@@ -159,19 +196,23 @@ export class Controls {
     id,
     name,
   }: Pick<Topic, "id" | "name">): Promise<Result<{ readonly deletedRecords: number }, Refusal>> {
-    return this.submit(() => {
-      const topic = this.#replica.state.byId(id);
-      if (topic === undefined) return { answer: fail(noSuchTopic(name)) };
-      // Refuse new records for this topic from now on: they would follow the topic's deletion in the log.
-      topic.isBeingDeleted = true;
-      return {
-        commands: [{ kind: "topicDeleted", topicId: topic.id }],
-        outcome: () =>
-          succeed({
-            deletedRecords: recordTotalOf(topic),
-          }),
-      };
-    }, name);
+    return this.submit(
+      () => {
+        const topic = this.#replica.state.byId(id);
+        if (topic === undefined) return { answer: fail(noSuchTopic(name)) };
+        // Refuse new records for this topic from now on: they would follow the topic's deletion in the log.
+        topic.isBeingDeleted = true;
+        return {
+          commands: [{ kind: "topicDeleted", topicId: topic.id }],
+          outcome: () =>
+            succeed({
+              deletedRecords: recordTotalOf(topic),
+            }),
+        };
+      },
+      name,
+      true,
+    );
   }
 
   /** Raises the start offset of one partition, at most to its stable end. Removes nothing when the topic does not exist. */

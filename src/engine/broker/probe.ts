@@ -195,6 +195,11 @@ export class NodeProbe {
     return { running, finished, failed, bytes };
   }
 
+  /** The topics that this node has deleted by their expiry. */
+  get expiredTopics(): number {
+    return this.#broker.topicExpiry.expiredCount;
+  }
+
   /** Memory usage of rocket (in-memory) topics, and the number of records that were evicted for lack of memory. */
   rocket() {
     return this.#broker.rocket.counts;

@@ -16,7 +16,7 @@ import {
 import { packTraits, type RecordTraits, recordSize } from "../../base/model/record.ts";
 import { hasTrace, untracedHeaders } from "../../base/model/trace-headers.ts";
 import type { Replica } from "../replica/mod.ts";
-import { NO_ROCKET_KEY, type Topic } from "../topics/mod.ts";
+import { NO_ROCKET_KEY, type Topic, topicClosed } from "../topics/mod.ts";
 import { decodeResults, encodeResults, recordRefusal, resultsBytesMax } from "./batch-results.ts";
 import { batchScope, Idempotency, type KeyGuard, rememberedBytes } from "./idempotency.ts";
 import { nextPartition, type Producer } from "./produce.ts";
@@ -79,7 +79,7 @@ export class BatchProducer {
       .bytes(isByBody ? source : untracedContent(records, source.length));
   }
 
-  /** Stores the new records of a batch. A full disk refuses only a batch that has some. */
+  /** Stores the new records of a batch. A full disk or a closed topic refuses only a batch that has some. */
   #write(
     waiter: number,
     topic: Topic,
@@ -95,7 +95,8 @@ export class BatchProducer {
     request.topicId = topic.id;
     // The clock is read once, so that every record that is accepted here has raised the time lead in `#open`.
     const nowMs = replica.writes.entryMs;
-    const full = replica.gate.diskRefusal;
+    const closed = topic.refusesRecords ? topicClosed(topic.name) : undefined;
+    const full = closed ?? replica.gate.diskRefusal;
     let count = 0;
     let isUnderWay = false;
     const results = batch.records.map((record): BatchResult => {
@@ -120,7 +121,8 @@ export class BatchProducer {
         duplicate: DUPLICATE.no,
       };
     });
-    if (full !== undefined && results.includes(full)) return full;
+    if (full !== undefined && results.includes(full))
+      return closed === undefined ? full : void this.#keys.refuseLater(waiter, closed);
     note(results);
     if (key !== undefined && full === undefined) {
       if (count === 0) replica.batcher.open(bytes);

@@ -6,6 +6,7 @@ import type { Remembered } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { DUPLICATE, firstWrite, type ProduceRequest } from "../../base/model/produce.ts";
 import { packTraits } from "../../base/model/record.ts";
+import { TOPIC_END_BYTES } from "../../base/model/topic-end.ts";
 import { untracedHeaders } from "../../base/model/trace-headers.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
 import { choosePartition, noSuchPartition, type Topic } from "../topics/mod.ts";
@@ -13,6 +14,7 @@ import { Idempotency, type KeyGuard, rememberedBytes } from "./idempotency.ts";
 import { RecordRules, storedTraits } from "./record-rules.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 import { TimeLeads } from "./time-leads.ts";
+import { addClosing, closingRefusal } from "./topic-ends.ts";
 
 const NO_DETAIL = new Uint8Array(0);
 
@@ -45,8 +47,9 @@ export class Producer {
       return noSuchPartition(topic, request.partition);
     }
     const unfit = this.rules.refusal(topic, request);
+    const unclosable = request.closes === true ? closingRefusal(replica, topic) : undefined;
     if (topic.mode === "rocket") {
-      const closed = unfit ?? replica.gate.refusal;
+      const closed = unfit ?? unclosable ?? replica.gate.refusal;
       if (closed !== undefined) return closed;
       request.traits = storedTraits(topic, request.traits);
       const partition =
@@ -64,6 +67,8 @@ export class Producer {
       else this.#keys.repeat(waiter, known, duplicate);
       return undefined;
     }
+    const ofState = topic.refusesRecords ? unfit : unclosable;
+    if (ofState !== undefined) return void this.#keys.refuseLater(waiter, ofState);
     const refusal = unfit ?? replica.gate.diskRefusal;
     if (refusal !== undefined) return refusal;
 
@@ -74,12 +79,13 @@ export class Producer {
       this.#keys.refuseLater(waiter, offsetMismatch(request.expectedOffset, baseOffset));
       return undefined;
     }
-    const bytes = Batcher.dataBytes(request);
+    const bytes = Batcher.dataBytes(request) + (request.closes === true ? TOPIC_END_BYTES : 0);
     const tooLarge = replica.gate.sizeRefusal(bytes);
     if (tooLarge !== undefined) return tooLarge;
     this.rules.prepare(topic, partition, request.traits);
     replica.batcher.open(bytes + rememberedBytes(key));
     this.append(topic, partition, request);
+    if (request.closes === true) addClosing(replica, topic);
     replica.concerns.add(
       request.ack,
       waiter,
@@ -161,6 +167,7 @@ export class Producer {
     const print = this.#keys.fingerprint.reset().number(request.count).number(partition);
     print.bytes(request.key).bytes(withTrace ? request.headers : untracedHeaders(request));
     if (request.traits !== undefined) print.bytes(encodeText(`${packTraits(request.traits)}`));
+    if (request.closes === true) print.number(1);
     const { ranges, body } = request;
     if (ranges === undefined) print.bytes(body);
     else

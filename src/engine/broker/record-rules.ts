@@ -1,11 +1,12 @@
 // What the settings of a topic demand of records that the node encodes itself: those of a produce
 // request, a batch, a transaction or a dead letter.
 
+import { assert } from "../../base/lib/assert.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { PlainRecord, ProduceRequest } from "../../base/model/produce.ts";
 import { type RecordTraits, traitsOf } from "../../base/model/record.ts";
 import type { Replica } from "../replica/mod.ts";
-import type { Topic } from "../topics/mod.ts";
+import { type Topic, topicClosed } from "../topics/mod.ts";
 import type { TimeLeads } from "./time-leads.ts";
 
 /** Checks records on the leader, and adds them to the log entry being built. */
@@ -20,6 +21,7 @@ export class RecordRules {
 
   /** Why a topic does not take the records of a request; undefined when it does. */
   refusal(topic: Topic, request: ProduceRequest): Refusal | undefined {
+    if (topic.refusesRecords) return topicClosed(topic.name);
     const { traits, key } = request;
     const bytes = topic.settings.batchBytesMax === Infinity ? 0 : largestOf(request);
     const refusal = settingsRefusal(topic, key, bytes);
@@ -41,6 +43,7 @@ export class RecordRules {
 
   /** Adds records to the log entry being built, which must have space for them. Returns their first offset. */
   append(topic: Topic, partition: number, request: ProduceRequest): number {
+    assert(!topic.refusesRecords, "The closed topic %s must get no record", topic.name);
     const firstOffset = topic.reservedOffset[partition] ?? 0;
     request.traits = storedTraits(topic, request.traits);
     this.#replica.batcher.addRecords(topic.id, partition, firstOffset, request);

@@ -1,4 +1,4 @@
-// Creates topics, adds partitions and changes settings. `Controls` runs each request in turn. All topics of a request go
+// Creates topics, adds partitions and changes settings. `Controls` gives each request its turn. All topics of a request go
 // into one log entry, and a refused topic does not stop the others.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
@@ -8,12 +8,13 @@ import { topicConfigured } from "../../base/model/keyed-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../base/model/shares.ts";
-import type { Replica } from "../replica/mod.ts";
+import type { Pending, Replica } from "../replica/mod.ts";
 import {
   type CreatedTopic,
   changeNotes,
   changeSettings,
   differencesOf,
+  EXPIRY,
   isCompacting,
   isName,
   modeNumber,
@@ -30,7 +31,9 @@ import {
   topicExists,
 } from "../topics/mod.ts";
 import type { ControlLimits, Controls } from "./controls.ts";
+import { SCOPES_OF_IDS } from "./idempotency.ts";
 import { partsByName } from "./owned.ts";
+import { endRefusal, quietCommand } from "./topic-ends.ts";
 
 /** A request to change settings of a topic. */
 export interface SettingsRequest {
@@ -58,6 +61,14 @@ type Decided<T> = Result<
 /** Upper bound of the bytes of a command, besides the name or the settings of its topic. */
 const CONTROL_BYTES = 48;
 
+/** The scopes of idempotency keys have no room for more ids. The last million are left to queues, which share the sequence. */
+const TOPIC_ID_MAX = SCOPES_OF_IDS - 1_000_000;
+const NO_ID = refuse(
+  "limit_exceeded",
+  `Cannot create more: a log has ids for ${TOPIC_ID_MAX} topics in its life, and has used them all`,
+  { limit: "topic_ids", max: TOPIC_ID_MAX },
+);
+
 const invalid = (message: string) => fail(refuse("invalid_parameter", message));
 
 /** What a dry run would have added. A run counts on in it, so that the next one finds the limits as if it were done. */
@@ -73,11 +84,19 @@ export class TopicChanges {
   readonly #shares: Shares;
   readonly #topics: SharedLimit;
   readonly #partitions: SharedLimit;
+  /** The topics that unapplied entries create or widen, each with the added partitions as its weight. */
+  readonly #unapplied: Pending<true>;
+  /** The highest id that this node has given out in its term. */
+  #topicIdMax = 0;
 
   constructor(replica: Replica, controls: Controls, limits: ControlLimits, shares: Shares) {
     this.#replica = replica;
     this.#controls = controls;
     this.#shares = shares;
+    this.#unapplied = replica.leadership.pending();
+    replica.leadership.onEnd(() => {
+      this.#topicIdMax = 0;
+    });
     const { state } = replica;
     const partsOf = (amount: (topic: Topic) => number) =>
       partsByName(
@@ -88,13 +107,13 @@ export class TopicChanges {
     this.#topics = shares.limit({
       name: "topics",
       max: limits.topicsMax,
-      total: () => state.topicCount,
+      total: () => state.topicCount + this.#unapplied.size,
       parts: partsOf(() => 1),
     });
     this.#partitions = shares.limit({
       name: "partitions",
       max: limits.partitionsMax,
-      total: () => state.partitionCount,
+      total: () => state.partitionCount + this.#unapplied.weight,
       parts: partsOf(({ partitions }) => partitions),
     });
   }
@@ -108,7 +127,7 @@ export class TopicChanges {
     isDryRun = false,
     assumed: Added = { topics: 0, partitions: 0 },
   ): Outcomes<CreatedTopic> {
-    return this.#submit(requests, isDryRun ? assumed : undefined, (request, topicId) => {
+    const decide = (request: TopicRequest, topicId: number): Decided<CreatedTopic> => {
       const known = this.#replica.state.byName(request.name);
       const partitions =
         request.partitions ?? known?.partitions ?? request.defaults?.partitions ?? 0;
@@ -118,8 +137,9 @@ export class TopicChanges {
       if (known !== undefined) return this.#existing(known, request);
       if (request.expects === "existing" || request.expects === "smaller")
         return fail(noSuchTopic(request.name));
-      return this.#new(request, topicId, partitions);
-    });
+      return topicId > TOPIC_ID_MAX ? fail(NO_ID) : this.#new(request, topicId, partitions);
+    };
+    return this.#submit(requests, isDryRun ? assumed : undefined, decide, requests.length === 1);
   }
 
   /** Changes settings of topics. The partitioner stays as it is. @param isDryRun Only tells what would happen. */
@@ -134,7 +154,12 @@ export class TopicChanges {
         if (!changes.ok) return changes;
         const { partitioner } = topic.settings;
         const commands = this.#commandsFor(topic, partitioner, topic.rule, changes.value, replicas);
-        return commands.ok ? succeed({ outcome: undefined, commands: commands.value }) : commands;
+        if (!commands.ok) return commands;
+        // A new expiry counts from now, or it would delete a quiet topic at once.
+        const expireAfterMs = Number(changes.value.get(EXPIRY) ?? 0);
+        const isRenewed = expireAfterMs > 0 && expireAfterMs !== topic.settings.expireAfterMs;
+        const quiet = isRenewed ? [quietCommand(topic, this.#replica.time.now())] : [];
+        return succeed({ outcome: undefined, commands: [...commands.value, ...quiet] });
       },
     );
   }
@@ -144,45 +169,58 @@ export class TopicChanges {
     requests: readonly Request[],
     dryRun: Added | undefined,
     decide: (request: Request, newTopicId: number) => Decided<T>,
+    isOwnTopicOnly = false,
   ): Outcomes<T> {
-    return this.#controls.submit(() => {
-      const { state, gate } = this.#replica;
-      const commands: ControlCommand[] = [];
-      const added = { topics: 0, partitions: 0, ...dryRun, bytes: 0 };
-      const take = (request: Request): Result<T, Refusal> => {
-        const decided = decide(request, state.topicIdMax + added.topics + 1);
-        if (!decided.ok) return decided;
-        const { outcome, topicsAdded = 0, partitionsAdded = 0 } = decided.value;
-        const owner = this.#shares.ownerOfName(request.name);
-        if (topicsAdded > 0 && !this.#topics.fits(owner, added.topics + topicsAdded))
-          return fail(this.#tooMany(this.#topics, owner));
-        if (
-          partitionsAdded > 0 &&
-          !this.#partitions.fits(owner, added.partitions + partitionsAdded)
-        )
-          return fail(this.#tooMany(this.#partitions, owner));
-        const bytes = decided.value.commands.reduce((sum, one) => sum + bytesOf(one), added.bytes);
-        if (commands.length > 0 && gate.sizeRefusal(bytes) !== undefined)
-          return fail(refuse("limit_exceeded", "The request changes too many topics at once"));
-        commands.push(...decided.value.commands);
-        added.topics += topicsAdded;
-        added.partitions += partitionsAdded;
-        added.bytes = bytes;
-        return succeed(outcome);
-      };
-      const byName = new Map<string, Result<T, Refusal>>();
-      const answer = succeed(
-        requests.map((request) => {
-          const outcome = byName.get(request.name) ?? take(request);
-          byName.set(request.name, outcome);
-          return outcome;
-        }),
-      );
-      if (dryRun !== undefined) Object.assign(dryRun, added);
-      return dryRun !== undefined || commands.length === 0
-        ? { answer }
-        : { commands, outcome: () => answer };
-    }, requests[0]?.name);
+    const name = requests[0]?.name;
+    return this.#controls.submit(
+      () => {
+        const { state, gate } = this.#replica;
+        const commands: ControlCommand[] = [];
+        const added = { topics: 0, partitions: 0, ...dryRun, bytes: 0 };
+        const topicIdMax = Math.max(state.topicIdMax, this.#topicIdMax);
+        const take = (request: Request): Result<T, Refusal> => {
+          const decided = decide(request, topicIdMax + added.topics + 1);
+          if (!decided.ok) return decided;
+          const { outcome, topicsAdded = 0, partitionsAdded = 0 } = decided.value;
+          const owner = this.#shares.ownerOfName(request.name);
+          if (topicsAdded > 0 && !this.#topics.fits(owner, added.topics + topicsAdded))
+            return fail(this.#tooMany(this.#topics, owner));
+          if (
+            partitionsAdded > 0 &&
+            !this.#partitions.fits(owner, added.partitions + partitionsAdded)
+          )
+            return fail(this.#tooMany(this.#partitions, owner));
+          const bytes = decided.value.commands.reduce(
+            (sum, one) => sum + bytesOf(one),
+            added.bytes,
+          );
+          if (commands.length > 0 && gate.sizeRefusal(bytes) !== undefined)
+            return fail(refuse("limit_exceeded", "The request changes too many topics at once"));
+          commands.push(...decided.value.commands);
+          added.topics += topicsAdded;
+          added.partitions += partitionsAdded;
+          added.bytes = bytes;
+          return succeed(outcome);
+        };
+        const byName = new Map<string, Result<T, Refusal>>();
+        const answer = succeed(
+          requests.map((request) => {
+            const outcome = byName.get(request.name) ?? take(request);
+            byName.set(request.name, outcome);
+            return outcome;
+          }),
+        );
+        if (dryRun !== undefined) Object.assign(dryRun, added);
+        if (dryRun !== undefined || commands.length === 0) return { answer };
+        const logged = (index: number): void => {
+          this.#topicIdMax = topicIdMax + added.topics;
+          if (isOwnTopicOnly) this.#unapplied.set(`${name}`, true, index, added.partitions);
+        };
+        return { commands, logged, outcome: () => answer };
+      },
+      name,
+      isOwnTopicOnly,
+    );
   }
 
   #new(request: TopicRequest, topicId: number, partitions: number): Decided<CreatedTopic> {
@@ -242,6 +280,9 @@ export class TopicChanges {
     if (!changed.ok) return changed;
     const obstacle = isCompacting(changed.value.named) ? this.#againstCompaction(topic) : undefined;
     if (obstacle !== undefined) return invalid(`cleanup.policy cannot have compact: ${obstacle}`);
+    const unfit =
+      EXPIRY in changed.value.named ? endRefusal(this.#replica, topic, "expire") : undefined;
+    if (unfit !== undefined) return fail(unfit);
     const commands: ControlCommand[] = [];
     const { ttlMs, maxBytes } = changed.value.rule;
     const partition = RETENTION_ALL_PARTITIONS;

@@ -7,7 +7,7 @@
 //
 // 1. A known idempotency key gets the outcome of the first request.
 // 2. It checks the preconditions, and then each section: schedules, records, offset commits,
-//    acknowledgements and keys. Records get their offsets here, and additions become puts.
+//    acknowledgements, keys and closings. Records get their offsets here, and additions become puts.
 // 3. It checks the limits of memory, and the size of the entry.
 // 4. `#write` adds all changes, and the idempotency key with the outcome. It cannot refuse any
 //    more.
@@ -24,6 +24,7 @@ import { MESSAGE_SETTLED_BYTES } from "../../base/model/queue-codec.ts";
 import { packTraits } from "../../base/model/record.ts";
 import { encodeRow, type ScheduleChange } from "../../base/model/schedule.ts";
 import type { Shares } from "../../base/model/shares.ts";
+import { TOPIC_END_BYTES } from "../../base/model/topic-end.ts";
 import { untracedHeaders } from "../../base/model/trace-headers.ts";
 import {
   type Expectation,
@@ -36,7 +37,14 @@ import {
   type TransactionOutcome,
 } from "../../base/model/transaction.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
-import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../topics/mod.ts";
+import {
+  isLabel,
+  LABEL_RULE,
+  noSuchPartition,
+  noSuchTopic,
+  type Topic,
+  topicClosed,
+} from "../topics/mod.ts";
 import type { GivenPages } from "./groups/given-pages.ts";
 import { GroupCommits } from "./groups/group-commits.ts";
 import type { GroupMembers } from "./groups/group-members.ts";
@@ -52,6 +60,7 @@ import { nextPartition, offsetMismatch } from "./produce.ts";
 import type { JobInQueue, Queues } from "./queues/queues.ts";
 import type { RecordRules } from "./record-rules.ts";
 import { type Decided, entryBytesOf, type Schedules } from "./schedules/schedules.ts";
+import { addClosing, closingRefusal, inUse } from "./topic-ends.ts";
 
 /** Maximum bytes per operation of a transaction in the outcome that is stored with its idempotency key. */
 const OUTCOME_BYTES = 24;
@@ -69,12 +78,14 @@ interface Checked {
   readonly placed: readonly Placed[];
   readonly acked: readonly JobInQueue[];
   readonly scheduled: readonly Decided[];
+  readonly closed: readonly Topic[];
   /** The log time at which the expiry of keys was judged. */
   readonly nowMs: number;
 }
 
 /** The sections of a transaction request. An error names the section that failed. */
-type PartName = "expect" | "produce" | "commit" | "kv" | "settle" | "schedule" | "unschedule";
+type PartName =
+  "expect" | "produce" | "commit" | "kv" | "settle" | "schedule" | "unschedule" | "close";
 
 /** The broker components that transactions depend on. */
 interface Dependencies {
@@ -155,6 +166,8 @@ export class Transactions {
     }
     const steps = this.#steps(kv, nowMs);
     if (!steps.ok) return this.#refuse(waiter, steps.error.refusal, "kv", steps.error.at);
+    const closed = this.#closed(transaction);
+    if (!closed.ok) return this.#refuse(waiter, closed.error.refusal, "close", closed.error.at);
     const decided = { ...transaction, kv: steps.value };
     // The limits apply to the result, which the last step of each key decides.
     const rows = scheduled.flatMap(({ write }) => write ?? []);
@@ -169,7 +182,13 @@ export class Transactions {
       const refusal = keyValues.sizeRefusal(keyValues.bytesOf(step));
       if (refusal !== undefined) return this.#refuse(waiter, refusal, "kv", i);
     }
-    const checked = { placed: placed.value, acked: [...acked.values()], scheduled, nowMs };
+    const checked = {
+      placed: placed.value,
+      acked: [...acked.values()],
+      scheduled,
+      closed: closed.value,
+      nowMs,
+    };
     for (const { topic, partition, requests } of placed.value)
       for (const request of requests) this.#deps.rules.prepare(topic, partition, request.traits);
     replica.writes.together(bytes, () => this.#write(waiter, decided, checked, note));
@@ -179,7 +198,27 @@ export class Transactions {
   #schedule(change: ScheduleChange, nowMs: number): Result<Decided, Refusal> {
     const partition = change.op === "set" ? change.schedule.partition : -1;
     const topic = this.#durableTopic(change.topic, partition);
-    return topic.ok ? this.#deps.schedules.decide(topic.value, change, nowMs) : topic;
+    if (!topic.ok) return topic;
+    if (change.op === "set" && topic.value.refusesRecords) return fail(topicClosed(change.topic));
+    return this.#deps.schedules.decide(topic.value, change, nowMs);
+  }
+
+  /** The topics that a transaction closes. */
+  #closed({
+    close = [],
+    schedules = [],
+  }: Transaction): Result<readonly Topic[], { readonly refusal: Refusal; readonly at: number }> {
+    const topics: Topic[] = [];
+    for (const [at, name] of close.entries()) {
+      const topic = this.#topic(name, 0);
+      if (!topic.ok) return fail({ refusal: topic.error, at });
+      const refusal = schedules.some((one) => one.op === "set" && one.topic === name)
+        ? inUse(topic.value, "gets a schedule in the same transaction")
+        : closingRefusal(this.#deps.replica, topic.value);
+      if (refusal !== undefined) return fail({ refusal, at });
+      topics.push(topic.value);
+    }
+    return succeed(topics);
   }
 
   /** Turns each addition to a counter into the put of its sum. */
@@ -206,7 +245,7 @@ export class Transactions {
   #write(
     waiter: number,
     transaction: Omit<Transaction, "kv"> & { readonly kv: readonly KvStep[] },
-    { placed, acked, scheduled, nowMs }: Checked,
+    { placed, acked, scheduled, closed, nowMs }: Checked,
     note: (outcome: TransactionOutcome) => void,
   ): void {
     const { replica, keyValues, groupCommits, givenPages, queues, rules, schedules } = this.#deps;
@@ -220,6 +259,7 @@ export class Transactions {
       groupCommits.add(id, partition, name, offset);
       givenPages.committed(id, group, partition);
     }
+    for (const topic of closed) addClosing(replica, topic);
     for (const message of acked) queues.acknowledge(message);
     for (const { write } of scheduled) if (write !== undefined) schedules.add(write);
     const cas = kv.map((step) => {
@@ -241,7 +281,7 @@ export class Transactions {
       const detail = encodeOutcome(outcome);
       const { produce, commit, settle } = transaction;
       const first = produce[0] ?? commit[0] ?? settle[0] ?? transaction.schedules?.[0];
-      const name = first?.topic ?? kv[0]?.namespace;
+      const name = first?.topic ?? kv[0]?.namespace ?? closed[0]?.name;
       const firstOffset = name === undefined ? 0 : markOf(this.#deps.shares.ownerOfName(name));
       const done = { partition: 0, count: 0, firstOffset, detail };
       this.#keys.remember(TRANSACTION_SCOPE, idempotencyKey, done);
@@ -376,7 +416,9 @@ export class Transactions {
     const keys = transaction.kv.reduce((sum, step) => sum + keyValues.bytesOf(step), 0);
     const outcome = (placed.length + transaction.kv.length + 2) * 2 * OUTCOME_BYTES;
     const acks = transaction.settle.length * MESSAGE_SETTLED_BYTES;
-    return records + commits + keys + acks + outcome + rememberedBytes(transaction.idempotencyKey);
+    const closings = (transaction.close?.length ?? 0) * TOPIC_END_BYTES;
+    const changes = records + commits + keys + acks + closings;
+    return changes + outcome + rememberedBytes(transaction.idempotencyKey);
   }
 
   /**
@@ -392,7 +434,7 @@ export class Transactions {
   }
 
   #print(
-    { expect, produce, commit, kv, settle, schedules = [] }: Transaction,
+    { expect, produce, commit, kv, settle, schedules = [], close = [] }: Transaction,
     withTrace: boolean,
   ): void {
     const print = this.#keys.fingerprint.reset();
@@ -430,6 +472,7 @@ export class Transactions {
       if (by !== undefined) text(`add ${by}`);
       print.bytes(key).bytes(value);
     }
+    for (const name of close) text(`close ${name}`);
     for (const one of schedules) {
       text(`${one.op} ${one.topic} ${one.name}`);
       if (one.op === "set")

@@ -51,6 +51,16 @@ export interface BrokerTuning {
   readonly groupRoundMs: number;
   readonly groupsPerCheckMax: number;
 
+  // -- thresholds of the expiry of whole topics
+  /** Maximum number of topics that one tick visits, and that one log entry deletes. */
+  readonly expiriesPerStepMax: number;
+  /** Milliseconds without a write after which the leader logs the time of a topic's last record. */
+  readonly quietMarkMs: number;
+  /** The longest time for which a new leader lets no topic expire. */
+  readonly expiryGraceMs: number;
+  /** Milliseconds between the visits of a topic that is due, but cannot expire yet. */
+  readonly expiryRetryMs: number;
+
   // -- thresholds of the periodic pass that deletes records by age and size (retention)
   /** Milliseconds between the starts of two retention passes. */
   readonly retentionPassMs: number;
@@ -297,6 +307,10 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   groupRoundMs: 60_000,
   groupsPerCheckMax: 1000,
 
+  expiriesPerStepMax: 1000,
+  quietMarkMs: 60_000,
+  expiryGraceMs: 60_000,
+  expiryRetryMs: 5000,
   retentionPassMs: 1000,
   partitionsPerStepMax: 2000,
   retentionStepBytes: 512 << 10,

@@ -1,4 +1,4 @@
-// Registers readers that wait for records, a topic or a change of keys, and wakes readers when a topic is created or deleted.
+// Registers readers that wait for records, a topic or a change of keys, and wakes readers when a topic is created, closed or deleted.
 
 import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { hash32 } from "../../base/lib/codecs/checksum.ts";
@@ -53,15 +53,15 @@ export function waitForTopic(replica: Replica, name: string, wake: () => void): 
   return cancel;
 }
 
-/** Wakes readers that wait for a topic to be created, and readers that wait for records of a deleted one. */
+/** Wakes readers that wait for a topic to be created, and readers that wait for records of a closed or deleted one. */
 export function wakeReaders(replica: Replica, topicId: number): void {
   const { state, readers } = replica;
   const topic = state.byId(topicId);
-  if (topic !== undefined) {
-    if (readers.size > 0) readers.grant(topicWaitKey(topic.name), Number.MAX_SAFE_INTEGER);
-    return;
-  }
-  for (let partition = 0; partition < PARTITIONS_PER_TOPIC_MAX; partition++) {
+  if (readers.size === 0) return;
+  if (topic !== undefined) readers.grant(topicWaitKey(topic.name), Number.MAX_SAFE_INTEGER);
+  if (topic !== undefined && topic.end?.isClosed !== true) return;
+  const partitions = topic?.partitions ?? PARTITIONS_PER_TOPIC_MAX;
+  for (let partition = 0; partition < partitions; partition++) {
     readers.grant(partitionKey(topicId, partition), Number.MAX_SAFE_INTEGER);
   }
   readers.grant(topicRecordsKey(topicId), 1);

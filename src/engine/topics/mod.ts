@@ -32,6 +32,8 @@ export {
   changeNotes,
   changeSettings,
   compactedTopic,
+  EXPIRY,
+  EXPIRY_MS_MAX,
   givenSettings,
   isCompacting,
   type NamedSettings,
@@ -46,8 +48,21 @@ export {
 } from "./settings.ts";
 export { TopicsState } from "./state.ts";
 export { TopicsHash } from "./state-hash.ts";
-export { modeNumber, removedBytesOf, storedBytesOf, type Topic } from "./topic.ts";
-export { NO_ROCKET_KEY, noSuchPartition, noSuchTopic, wrongMode } from "./topic-refusals.ts";
+export {
+  modeNumber,
+  quietSinceOf,
+  removedBytesOf,
+  storedBytesOf,
+  sumOf,
+  type Topic,
+} from "./topic.ts";
+export {
+  NO_ROCKET_KEY,
+  noSuchPartition,
+  noSuchTopic,
+  topicClosed,
+  wrongMode,
+} from "./topic-refusals.ts";
 export {
   type CreatedTopic,
   differencesOf,

@@ -141,6 +141,8 @@ export class QueueTable {
   cancelMarkCount = 0;
   readonly #table: JobTable;
   readonly #byId = new Map<number, Queue>();
+  /** By the name of their dead-letter topic; undefined after a change. */
+  #senders: ReadonlyMap<string, Queue> | undefined;
   /** The work queues, by topic id and group name. */
   readonly #byName = new Map<number, Map<string, Queue>>();
   /** Jobs of deleted work queues, whose memory is freed in small steps. */
@@ -279,6 +281,12 @@ export class QueueTable {
     this.#settlements.add(queue.id, partition, offset, tag, settledHowOf(command));
   }
 
+  /** A queue whose dead letters go to a topic. */
+  sendingTo(name: string): Queue | undefined {
+    this.#senders ??= new Map(Array.from(this.all(), (one) => [one.settings.deadLetter, one]));
+    return this.#senders.get(name);
+  }
+
   hasAnyOf(topicId: number): boolean {
     return this.#byName.has(topicId);
   }
@@ -291,6 +299,7 @@ export class QueueTable {
   /** Creates a work queue, or changes its settings. */
   set(command: QueueSet, topicName: string): void {
     const { queueId, topicId, group, settings } = command;
+    this.#senders = undefined;
     const known = this.#byId.get(queueId);
     if (known !== undefined) {
       this.onSettingsEnd(known);
@@ -315,6 +324,7 @@ export class QueueTable {
     this.onSettingsEnd(queue);
     const { id, topicId, group, tracked } = queue;
     this.#byId.delete(id);
+    this.#senders = undefined;
     const ofTopic = this.#byName.get(topicId);
     ofTopic?.delete(group);
     if (ofTopic?.size === 0) this.#byName.delete(topicId);

@@ -36,6 +36,8 @@ export interface TopicSettings {
   /** Milliseconds by which an event time may be ahead of the log's clock, and behind it. */
   readonly aheadMsMax: number;
   readonly behindMsMax: number;
+  /** Milliseconds without a write after which the whole topic is deleted; 0: never. */
+  readonly expireAfterMs: number;
   /** The replication factor that Kafka's clients are shown; `Infinity` if none was given. Every node keeps a copy all the same. */
   readonly replicas: number;
   /** The settings that were set, without those of retention. */
@@ -146,6 +148,21 @@ export const TOPIC_SETTINGS: ReadonlyMap<string, SettingSpec> = new Map(
   ).map(([name, rule, fallback]) => [name, { ...rule, fallback }]),
 );
 
+/** The one setting that Kafka lacks, and that its clients are not shown. */
+export const EXPIRY = "expire.after.ms";
+/** A century. */
+export const EXPIRY_MS_MAX = 3_155_760_000_000;
+const EXPIRY_SPEC: SettingSpec = {
+  type: "long",
+  rule: `must be a whole number from 0 to ${EXPIRY_MS_MAX}`,
+  test: (value) => /^\d{1,13}$/.test(value) && Number(value) <= EXPIRY_MS_MAX,
+  fallback: "0",
+};
+
+/** What is known about a setting; undefined if there is none of that name. */
+export const specOf = (name: string): SettingSpec | undefined =>
+  name === EXPIRY ? EXPIRY_SPEC : TOPIC_SETTINGS.get(name);
+
 const AHEAD = "message.timestamp.after.max.ms";
 const BEHIND = "message.timestamp.before.max.ms";
 /** Kafka 3's name for both bounds. */
@@ -185,6 +202,7 @@ export function parseSettings(text: string): TopicSettings {
     batchBytesMax: Number(named["max.message.bytes"] ?? Infinity),
     aheadMsMax: Number(enforced(AHEAD) ?? widened ?? enforced(DIFFERENCE) ?? LEAD_MS_DEFAULT),
     behindMsMax: Number(enforced(BEHIND) ?? enforced(DIFFERENCE) ?? Infinity),
+    expireAfterMs: Number(named[EXPIRY] ?? 0),
     replicas: Number(notes["replicas"] ?? Infinity),
     named,
     notes,
@@ -201,7 +219,7 @@ export function settingsTextOf(
   mayHaveHoles = false,
 ): string {
   const wasCompacted = mayHaveHoles && !isCompacting(named) ? "true" : undefined;
-  const names = ["partitioner", "wasCompacted", ...NOTES, ...TOPIC_SETTINGS.keys()];
+  const names = ["partitioner", "wasCompacted", ...NOTES, ...TOPIC_SETTINGS.keys(), EXPIRY];
   return JSON.stringify({ partitioner, wasCompacted, ...named }, names);
 }
 
@@ -259,7 +277,7 @@ export function changeSettings(
 ): Result<{ readonly named: NamedSettings; readonly rule: RetentionRule }, Refusal> {
   const all: Record<string, string> = { ...named, ...namedRule(rule) };
   for (const [name, given] of changes) {
-    const spec = TOPIC_SETTINGS.get(name);
+    const spec = specOf(name);
     const value = given?.trim();
     if (spec === undefined)
       return fail(invalidParameter(cutText(name), value, "is not a setting of a topic"));

@@ -53,6 +53,7 @@ import {
   packedEndAddress,
 } from "../../base/model/pack-commands.ts";
 import { lostBytesIn } from "../../base/model/repair-commands.ts";
+import { decodeTopicEnd } from "../../base/model/topic-end.ts";
 import { GroupStartsTable } from "./group-starts.ts";
 import { GroupTable } from "./groups.ts";
 import { HookEvents } from "./hook-events.ts";
@@ -196,7 +197,9 @@ export class TopicsState {
   /** The retention rule that applies to a partition. */
   ruleOf(topic: Topic, partition: number): RetentionRule {
     if (topic.settings.isKept) return NO_RULE;
-    return effectiveRule([topic.partitionRules.get(partition), topic.rule, this.#allTopicsRule]);
+    // A topic that expires goes as a whole, so only a rule of its own takes its first records.
+    const general = topic.settings.expireAfterMs > 0 ? NO_RULE : this.#allTopicsRule;
+    return effectiveRule([topic.partitionRules.get(partition), topic.rule, general]);
   }
 
   /** The retention rule that is set for exactly one partition, one topic or all topics. Needed to change only one of its limits. */
@@ -444,7 +447,7 @@ export class TopicsState {
     topic.reservedOffset[partition] = reservedEnd;
   }
 
-  /** Applies a keyed command, unless its topic was deleted. Returns the topic if its settings or its local records have changed. */
+  /** Applies a keyed command, unless its topic was deleted. Returns the topic if its settings, its end or its local records have changed. */
   #setKeyed(command: KeyedCommand): Topic | undefined {
     const topic = this.#byId.get(command.topicId);
     if (topic === undefined && command.topicId !== KEYED_NO_TOPIC) return undefined;
@@ -478,6 +481,11 @@ export class TopicsState {
       this.transactions.release(topic, command.partition, marks.releasedTo);
       topic.marks.set(command.partition, marks);
       this.#compacted.add(topic);
+    }
+    if (command.table === KEYED_TABLE.topicEnd && command.kind === "keyedSet") {
+      topic.end = decodeTopicEnd(command.value);
+      topic.refusesRecords ||= topic.end.isClosed;
+      return topic;
     }
     if (command.table !== KEYED_TABLE.topicConfigured) return undefined;
     topic.settingsText = command.kind === "keyedSet" ? decodeText(command.value) : "";
@@ -564,6 +572,8 @@ export class TopicsState {
     for (const topic of this.#byId.values()) {
       topic.reservedOffset.set(topic.writtenOffset);
       topic.isBeingDeleted = false;
+      topic.refusesRecords = topic.end?.isClosed === true;
+      topic.claimedIndex = 0;
     }
   }
 }

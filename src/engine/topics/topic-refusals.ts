@@ -7,6 +7,10 @@ import type { Topic } from "./topic.ts";
 export const noSuchTopic = (name: string): Refusal =>
   refuse("topic_not_found", `Topic ${name} does not exist`, { topic: name });
 
+/** The refusal of something that would add records to a closed topic. */
+export const topicClosed = (name: string): Refusal =>
+  refuse("topic_closed", `Topic ${name} is closed: it takes no more records`, { topic: name });
+
 /** The error for a request that names a partition which its topic does not have. */
 export const noSuchPartition = (
   { name, partitions }: Pick<Topic, "name" | "partitions">,

@@ -2,7 +2,7 @@
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Partitioner } from "./names.ts";
-import { givenSettings, type SettingChanges, TOPIC_SETTINGS } from "./settings.ts";
+import { givenSettings, type SettingChanges, specOf } from "./settings.ts";
 import type { Topic, WriteMode } from "./topic.ts";
 
 /** Defaults for the settings that a request to create a topic leaves out. */
@@ -65,11 +65,7 @@ export function differencesOf(
     ...Array.from(
       asked.settings ?? [],
       ([name, value]) =>
-        [
-          `settings.${name}`,
-          named[name] ?? TOPIC_SETTINGS.get(name)?.fallback ?? "",
-          value,
-        ] as const,
+        [`settings.${name}`, named[name] ?? specOf(name)?.fallback ?? "", value] as const,
     ),
   ] as const;
   return settings

@@ -2,6 +2,7 @@
 
 import type { ControlCommand } from "../../base/model/command-codec.ts";
 import type { CompactionMarks } from "../../base/model/compaction-marks.ts";
+import type { TopicEnd } from "../../base/model/topic-end.ts";
 import type { Ranges } from "./ranges.ts";
 import { NO_RULE, type RetentionRule } from "./retention.ts";
 import { NO_SETTINGS, type TopicSettings } from "./settings.ts";
@@ -69,6 +70,24 @@ export interface Topic {
   rotation: number;
   /** Whether the leader has written a deletion of this topic to its log, and has not applied it yet. */
   isBeingDeleted: boolean;
+  /** Undefined until the topic is closed, or marked as quiet. */
+  end: TopicEnd | undefined;
+  /** Whether the topic is closed. On the leader, a closing counts before it is applied. */
+  refusesRecords: boolean;
+  /** The time of the last record that this process has applied; 0 if all are from saved state. */
+  writtenMs: number;
+  /** On the leader: the last entry that gives the topic something which its end would strand. */
+  claimedIndex: number;
+}
+
+/** The sum of an offset over all partitions. */
+export const sumOf = (offsets: Float64Array): number => offsets.reduce((sum, one) => sum + one, 0);
+
+/** The log time from which a topic's expiry counts; undefined if this node does not know when its last record came. */
+export function quietSinceOf(topic: Topic): number | undefined {
+  const { createdMs, end, writtenMs } = topic;
+  const isKnown = writtenMs > 0 || sumOf(topic.writtenOffset) === (end?.offsetSum ?? 0);
+  return isKnown ? Math.max(createdMs, writtenMs, end?.quietMs ?? 0) : undefined;
 }
 
 /** The topic that a command creates, without records. */
@@ -96,6 +115,10 @@ export const newTopic = (command: Extract<ControlCommand, { kind: "topicCreated"
   settings: NO_SETTINGS,
   rotation: 0,
   isBeingDeleted: false,
+  end: undefined,
+  refusesRecords: false,
+  writtenMs: 0,
+  claimedIndex: 0,
 });
 
 /** Gives a topic more partitions, all of them empty. */

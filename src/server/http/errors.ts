@@ -47,6 +47,8 @@ const TABLE: Readonly<
   cas_mismatch: spec(409, "Current value is not the expected one"),
   not_a_counter: spec(409, "Value of the key is not a whole number"),
   topic_exists: spec(409, "Topic exists with other settings"),
+  topic_closed: spec(409, "Topic is closed"),
+  topic_in_use: spec(409, "Closing the topic would strand something"),
   node_exists: spec(409, "Node or address belongs to the cluster already"),
   offset_mismatch: spec(409, "Record would not get the expected offset"),
   out_of_sequence: spec(409, "Batch does not continue the sequence of its producer"),

@@ -4,6 +4,7 @@
 //   0:3,1:8:kqzvma.5    the next offsets of two partitions
 //   412:bdwtrx          batch 412, in a watch
 //   7:kqzvma.5.end      the last event of a tail with `until=end`
+//   7:kqzvma.5.closed   the last event of a closed topic
 //
 // The letters are a hash of the log's id and of what is read. A restore or a repair changes them, and a new topic of the same
 // name changes the number. So a position is never applied to something else than it came from. A bare one names no origin, and
@@ -16,10 +17,13 @@ import { FEATURE } from "../../base/model/features.ts";
 import type { Broker } from "../../engine/broker/mod.ts";
 
 const TAG_LETTERS = 6;
-const ID = /^(.*?)(?::([a-z]{6})(?:\.(\d{1,10}))?(\.end)?)?$/s;
+const ID = /^(.*?)(?::([a-z]{6})(?:\.(\d{1,10}))?(\.end|\.closed)?)?$/s;
 
 /** What follows the id of the last event of a tail with an end. */
 export const END_MARK = ".end";
+
+/** What follows the id of the last event of a closed topic. */
+export const CLOSED_MARK = ".closed";
 
 /** An id that a client has sent back. */
 export interface EventId {
@@ -29,6 +33,8 @@ export interface EventId {
   readonly tag: string | undefined;
   readonly topicId: number | undefined;
   readonly isEnd: boolean;
+  /** Whether the client has been told that the topic is closed. */
+  readonly isClosed: boolean;
 }
 
 /** Splits any text into the parts of an id. */
@@ -38,7 +44,8 @@ export function eventIdIn(text: string): EventId {
     position,
     tag,
     topicId: topicId === undefined ? undefined : Number(topicId),
-    isEnd: end !== undefined,
+    isEnd: end === END_MARK,
+    isClosed: end === CLOSED_MARK,
   };
 }
 
@@ -51,10 +58,11 @@ export function resumedAt(
   const text = inHeader || inUrl;
   if (!text) return undefined;
   const id = eventIdIn(text);
-  // Only `EventSource` comes back to an end by itself. A program that passes that id asks for what has followed.
+  // Only `EventSource` comes back to an end by itself. A program that passes that id asks for what has followed, or a
+  // reloaded page for the end.
   return inHeader
     ? { ...id, name: "Last-Event-ID", text }
-    : { ...id, name: "last_event_id", text, isEnd: false };
+    : { ...id, name: "last_event_id", text, isEnd: false, isClosed: false };
 }
 
 /** The letters that stand for something that is read in a log. @param subject Such as a topic's name with a partition. */

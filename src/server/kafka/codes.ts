@@ -95,6 +95,7 @@ const OF_REFUSAL: Partial<Record<ErrorCode, number>> = {
   topic_not_found: CODE.unknownTopicOrPartition,
   partition_not_found: CODE.unknownTopicOrPartition,
   topic_exists: CODE.topicAlreadyExists,
+  topic_closed: CODE.policyViolation,
   forbidden: CODE.topicAuthorizationFailed,
   invalid_parameter: CODE.invalidRequest,
   limit_exceeded: CODE.policyViolation,

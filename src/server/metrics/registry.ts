@@ -204,6 +204,11 @@ function* perTopic(
 }
 
 const topicMetrics = (sources: MetricsSources, { topicsMax }: SeriesLimits) => [
+  counter(
+    "ayder_topics_expired_total",
+    "Topics that this node has deleted by their expiry, as the leader.",
+    () => sources.node().expiredTopics,
+  ),
   counters("ayder_topic_records_in_total", "Records appended.", () =>
     perTopic(sources, topicsMax, ({ recordsIn }) => recordsIn),
   ),

@@ -13,7 +13,7 @@ import { hasLost, type ReadStart } from "./lost-records.ts";
 import type { Claim } from "./permits.ts";
 import { outcomeOf, type PinnedTopic } from "./pinned-topic.ts";
 import { type ReaderClass, readerClassFor } from "./poll-scheduler.ts";
-import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
+import { findReadable, noTopic, partitionsOf, readGate } from "./topic-access.ts";
 
 /** A request for the records of one partition or of all. */
 export interface FetchRequest {
@@ -32,6 +32,8 @@ export interface FetchRequest {
   readonly sinceMs: number | undefined;
   /** True: any deleted offset is refused. False: none is. Undefined: only that of a reader which has lost a record. */
   readonly isStrict: boolean | undefined;
+  /** Whether a missing topic is an error. */
+  readonly needsTopic?: boolean | undefined;
   readonly limit: number;
   readonly minCount: number | undefined;
   readonly waitMs: number;
@@ -52,6 +54,8 @@ export interface Fetched {
   readonly parts: readonly PagePart[];
   /** The partitions in which the page starts behind the wanted offset, which was deleted. */
   readonly skipped: readonly number[];
+  /** Whether the reader has nothing left once it has come to the end of `parts`. */
+  readonly isLast: boolean;
   /** What a member holds. */
   readonly share?: MemberAssignment | undefined;
 }
@@ -149,6 +153,8 @@ function pollTopic<T>(
   const found = findReadable(services, request.grant, request.topic, highest);
   if (!found.ok) return found;
   const topic = found.value;
+  if (topic === undefined && request.needsTopic === true)
+    return refuseConfirmed(services, poll, () => noTopic(request.topic));
   if (topic === undefined) {
     const stale = staleRefusal(services, request);
     if (stale !== undefined) return fail(stale);
@@ -221,17 +227,36 @@ function pollPartitions<T>(
     parts.push({ partition, nextOffset: from, endOffset: nextOffset, maySkip, lastMs: undefined });
   }
   const wanted = { topicId: topic.id, offsets };
-  const stale = available < poll.wantedRecords ? staleRefusal(services, request) : undefined;
+  const isLast = topic.isClosed && areOthersDone(topic, request.group, share && partitions);
+  const stale =
+    available < poll.wantedRecords && !isLast ? staleRefusal(services, request) : undefined;
   if (stale !== undefined && available === 0) return fail(stale);
-  const waiting = stale ? undefined : waitForMore(services, poll, topic, wanted, parts, available);
+  // A closed topic gets no more records, so only a member without any has something to wait for.
+  const mayWait = !stale && !isLast && !(topic.isClosed && available > 0);
+  const waiting = !mayWait
+    ? undefined
+    : waitForMore(services, poll, topic, wanted, parts, available);
   if (waiting !== undefined) return waiting;
-  const answer = answerOf(services, poll, { topic, parts, skipped, share });
+  const answer = answerOf(services, poll, { topic, parts, skipped, share, isLast });
   if (!(answer instanceof Promise)) return answer;
   // A consumer follows the topic's name, so a page that is overtaken begins again with a new handle.
   return outcomeOf(answer).then((page) =>
     page.ok ? page.value : pollTopic(services, poll, wanted),
   );
 }
+
+/** A member must stay while its group has records left in other partitions, because it may still get those. */
+const areOthersDone = (
+  topic: PinnedTopic,
+  group: string,
+  own: readonly number[] | undefined,
+): boolean =>
+  own === undefined ||
+  partitionsOf(topic, undefined).every(
+    (at) =>
+      own.includes(at) ||
+      topic.recordCount(at, topic.broker.groupPosition(topic.id, at, group)) === 0,
+  );
 
 /** A stopping node ends its long polls with an empty page. */
 const staleRefusal = (
@@ -257,8 +282,17 @@ function refuseStart<T>(
   start: ReadStart,
   startOffset: number,
 ): Answer<T> {
-  if (start.group === undefined || poll.isConfirmed)
-    return fail(services.lostReaders.refuse(start, startOffset));
+  const refusal = (): Refusal => services.lostReaders.refuse(start, startOffset);
+  return start.group === undefined ? fail(refusal()) : refuseConfirmed(services, poll, refusal);
+}
+
+/** Refuses a request if this node is known to be up to date. Otherwise it catches up, and begins the request again. */
+function refuseConfirmed<T>(
+  services: ServingDependencies,
+  poll: Poll<T>,
+  refusal: () => Refusal,
+): Answer<T> {
+  if (poll.isConfirmed) return fail(refusal());
   poll.isConfirmed = true;
   return services.broker
     .readBarrier(services.config.writeTimeoutMs)

@@ -82,6 +82,8 @@ export {
   readGate,
   readinessOf,
   recordsGate,
+  shapeRefusal,
+  type TopicShape,
   whyNotCreated,
   writableTopic,
 } from "./topic-access.ts";

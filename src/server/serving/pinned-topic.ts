@@ -85,6 +85,11 @@ export class PinnedTopic implements TopicView {
     return this.#topic.partitions;
   }
 
+  /** Whether the topic has its last record. */
+  get isClosed(): boolean {
+    return this.#topic.end?.isClosed === true;
+  }
+
   /** Why the topic cannot be read through this handle any more; undefined while it can. */
   get refusal(): Refusal | undefined {
     const broker = this.#broker;

@@ -7,12 +7,17 @@ import { invalidParameter } from "../../base/model/invalid-parameter.ts";
 import type { ProduceRequest } from "../../base/model/produce.ts";
 import type { TopicView } from "../../engine/broker/mod.ts";
 import {
+  differencesOf,
+  EXPIRY,
   isName,
   NAME_RULE,
   NO_ROCKET_KEY,
   noSuchPartition,
   noSuchTopic,
+  type Topic,
   type TopicDefaults,
+  type TopicRequest,
+  topicExists,
 } from "../../engine/topics/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import { type Grant, topicRefusal } from "./grant.ts";
@@ -101,26 +106,68 @@ export function findReadable(
   return partition < topic.value.partitions ? topic : fail(noSuchPartition(topic.value, partition));
 }
 
+/** The settings that a produce request names for its topic. */
+export interface TopicShape {
+  readonly partitions: number | undefined;
+  readonly expireAfterMs: number | undefined;
+}
+
 /** What of a produce request decides whether a new topic would take it. */
-type FirstWrite = Pick<ProduceRequest, "partition" | "expectedOffset" | "idempotencyKey">;
+type FirstWrite = Pick<ProduceRequest, "partition" | "expectedOffset" | "idempotencyKey"> & {
+  readonly isExisting?: boolean;
+  readonly shape?: TopicShape | undefined;
+  readonly closes?: boolean;
+};
+
+/** A topic that expires is usually one conversation, whose records must keep their order. It is never in memory only. */
+function defaultsFor(
+  services: Pick<ServingDependencies, "config">,
+  shape: TopicShape | undefined,
+): TopicDefaults {
+  const usual = newTopicDefaults(services);
+  if (shape?.expireAfterMs !== undefined)
+    return { partitions: shape.partitions ?? 1, mode: "sealed" };
+  return { ...usual, partitions: shape?.partitions ?? usual.partitions };
+}
+
+const settingsOf = (shape: TopicShape | undefined): TopicRequest["settings"] =>
+  shape?.expireAfterMs === undefined ? undefined : new Map([[EXPIRY, `${shape.expireAfterMs}`]]);
+
+/** The refusal of a produce request whose topic has other settings than it names. */
+export function shapeRefusal(topic: TopicView, shape: TopicShape): Refusal | undefined {
+  const { name } = topic;
+  const partitions = shape.partitions ?? 1;
+  const differences = differencesOf(topic as Topic, {
+    name,
+    partitions,
+    settings: settingsOf(shape),
+  });
+  return differences.length === 0 ? undefined : topicExists(name, differences);
+}
 
 /** Returns why a missing topic is not created for a produce request; undefined when it is. A topic that would refuse the request is not. */
 export function whyNotCreated(
   { config }: Pick<ServingDependencies, "config">,
   name: string,
-  { partition, expectedOffset, idempotencyKey }: FirstWrite,
+  { partition, expectedOffset, idempotencyKey, isExisting, shape, closes }: FirstWrite,
   mayCreate: boolean,
 ): Refusal | undefined {
   const missing = noTopic(name);
-  if (!config.createsTopics || missing.code !== "topic_not_found") return missing;
+  if (!config.createsTopics || isExisting === true || missing.code !== "topic_not_found")
+    return missing;
   if (!mayCreate)
     return {
       ...missing,
       message: `Topic ${name} does not exist, and creating it needs the right write`,
     };
-  const { partitions, mode } = newTopicDefaults({ config });
+  const { partitions, mode } = defaultsFor({ config }, shape);
   if (partition >= partitions) return noSuchPartition({ name, partitions }, partition);
   if (expectedOffset > 0) return missing;
+  if (mode === "rocket" && closes === true)
+    return refuse(
+      "invalid_parameter",
+      `Topic ${name} would be kept in memory only: it cannot be closed`,
+    );
   return mode === "rocket" && idempotencyKey !== undefined ? NO_ROCKET_KEY : undefined;
 }
 
@@ -130,11 +177,19 @@ export async function createOnDemand(
     readonly broker: Pick<ServingDependencies["broker"], "createTopic">;
   },
   name: string,
-  { timeoutMs, mode }: { readonly timeoutMs?: number; readonly mode?: "sealed" } = {},
+  {
+    timeoutMs,
+    mode,
+    shape,
+  }: {
+    readonly timeoutMs?: number;
+    readonly mode?: "sealed";
+    readonly shape?: TopicShape | undefined;
+  } = {},
 ): Promise<Result<boolean, Refusal>> {
-  const defaults = { ...newTopicDefaults(serving), ...(mode && { mode }) };
+  const defaults = { ...defaultsFor(serving, shape), ...(mode && { mode }) };
   const made = await serving.deadlines.bound(
-    serving.broker.createTopic({ name, defaults }),
+    serving.broker.createTopic({ name, defaults, settings: settingsOf(shape) }),
     timeoutMs,
   );
   return made.ok ? succeed(made.value.created) : made;

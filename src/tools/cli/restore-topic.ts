@@ -51,6 +51,7 @@ const NEEDED_TABLES: ReadonlySet<number> = new Set([
   KEYED_TABLE.schedule,
   KEYED_TABLE.deletionMarks,
   KEYED_TABLE.groupStarts,
+  KEYED_TABLE.topicEnd,
 ]);
 
 /** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records, also packed ones, or a part of a group, a queue or a schedule is left out; throws when the topic is missing, or could not be restored completely. */
@@ -111,6 +112,8 @@ export async function restoreTopic(
       output.complain(`Left out the group ${JSON.stringify(name)}: its name ${LABEL_RULE}`);
   jobs.leftOut.push(...lossesOf(positions, state, topicId));
   await target.configure(settings);
+  if (state.byId(topicId)?.end?.isClosed)
+    await jobs.attempt("the closing of the topic", () => target.close());
   let settled = 0;
   for (const queue of queues) if (await queue.settle()) settled += 1;
   const command = `ayder restore ${file} ${url.origin}${earlier ? ` --earlier ${earlier}` : ""} --topic`;
@@ -362,6 +365,10 @@ class Target {
     const settings = { ...this.#lifted, ...own };
     if (Object.keys(settings).length > 0)
       await this.#ask(`/broker/topics/${this.#topic}/settings`, { settings });
+  }
+
+  async close(): Promise<void> {
+    await this.#ask(`/broker/topics/${this.#topic}/close`, {});
   }
 
   /** Lifts a limit of the target that a record of the backup exceeds. */

@@ -65,6 +65,7 @@ const DRAWS: Record<string, number> = {
   timeArchives: cluster.sorting,
   deletionMarks: cluster.retention,
   groupStarts: cluster.groups,
+  topicEnds: cluster.retention,
   positionOrigins: listeners.live,
   lossyQueues: cluster.queues,
   packedRecordsBound: cluster.bucket,

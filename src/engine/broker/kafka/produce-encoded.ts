@@ -15,7 +15,7 @@ import {
 } from "../../../base/model/produce.ts";
 import { EPOCH_MAX, SEQUENCE_MAX } from "../../../base/model/producer-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { noSuchPartition, type Topic } from "../../topics/mod.ts";
+import { noSuchPartition, type Topic, topicClosed } from "../../topics/mod.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { type LoggedTransactions, RANGE_RESERVED_BYTES } from "./logged-transactions.ts";
@@ -72,6 +72,7 @@ export class EncodedProducer {
 
   #append(waiter: number, topic: Topic, batch: EncodedBatch): Refusal | undefined {
     const { batcher, concerns, gate, writes } = this.#replica;
+    if (topic.refusesRecords) return void this.#refuseConfirmed(waiter, topicClosed(topic.name));
     const { leads } = this.#producer;
     const { count, eventMsMin, eventMsMax, partition } = batch;
     const plainBytes = batchBytesAt(batch.body, 0) || batch.body.length;
@@ -94,7 +95,10 @@ export class EncodedProducer {
     const firstOffset = this.#producer.append(topic, partition, request);
     request.body = NO_BODY;
     if (isIdempotent) this.#sequences.advance(batch, firstOffset);
-    if (batch.transaction > 0) this.#logged.addRange(batch, firstOffset);
+    if (batch.transaction > 0) {
+      this.#logged.addRange(batch, firstOffset);
+      topic.claimedIndex = writes.openIndex;
+    }
     batch.appendMs = batcher.timestampMs;
     // Offsets that only the leader has can be given out again, so the answer waits for a majority at least.
     const duplicate = isIdempotent ? DUPLICATE.no : DUPLICATE.unchecked;
@@ -135,15 +139,19 @@ export class EncodedProducer {
     { producerId, epoch, sequence }: EncodedBatch,
     code: Exclude<Verdict, "next" | "repeat">,
   ): void {
-    const { sink } = this.#replica;
     const { known } = this.#sequences;
     const expected = epoch === known.epoch ? known.nextSequence : 0;
     const message =
       code === "stale_epoch"
         ? `Producer ${producerId} has epoch ${known.epoch}, not ${epoch}`
         : `The next sequence number of producer ${producerId} is ${expected}, not ${sequence}`;
+    this.#refuseConfirmed(waiter, refuse(code, message));
+  }
+
+  #refuseConfirmed(waiter: number, refusal: Refusal): void {
+    const { sink } = this.#replica;
     this.#replica.confirm(
-      () => sink.refused(waiter, refuse(code, message)),
+      () => sink.refused(waiter, refusal),
       (reason) => sink.refused(waiter, reason),
     );
   }

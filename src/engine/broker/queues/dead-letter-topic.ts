@@ -12,6 +12,7 @@ import {
   type Topic,
   type TopicRequest,
   type TopicsState,
+  topicClosed,
   UNLIMITED,
 } from "../../topics/mod.ts";
 
@@ -42,6 +43,7 @@ export function lettersRefusal(
   if (!isName(name)) return refuse("invalid_parameter", `The name of a topic ${NAME_RULE}`);
   if (name === topic.name)
     return refuse("invalid_parameter", "dead_letter must be another topic than that of the queue");
+  if (letters?.refusesRecords === true) return topicClosed(name);
   if (letters?.settings.mayHaveHoles === true) return compactedTopic(name, "take dead letters");
   return letters?.mode === "rocket"
     ? refuse(

@@ -13,6 +13,7 @@ import {
   noSuchTopic,
   type Queue,
   type Topic,
+  topicClosed,
   wrongMode,
 } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
@@ -149,6 +150,9 @@ export class QueueSetup {
       const isSparing = deadLetter !== known?.settings.deadLetter && may("full", deadLetter);
       return {
         commands: [...(isSparing ? sparing(state.byName(deadLetter)) : []), set, ...positions],
+        logged: (index) => {
+          for (const used of [topic, state.byName(deadLetter)]) if (used) used.claimedIndex = index;
+        },
         outcome: () => succeed({ isNew: known === undefined, settings }),
       };
     }, topicName);
@@ -167,6 +171,8 @@ export class QueueSetup {
         "invalid_parameter",
         `Topic ${topic.name} is kept in memory only: it cannot have a work queue`,
       );
+    // A redrive writes jobs again.
+    if (topic.refusesRecords) return topicClosed(topic.name);
     if (topic.settings.mayHaveHoles) return compactedTopic(topic.name, "have a work queue");
     if (known !== undefined)
       return known.settings.isOrderedByKey === settings.isOrderedByKey

@@ -397,6 +397,7 @@ export class Schedules {
     const { batcher, writes } = this.#replica;
     const { topic, name: key, after: value } = write;
     const place = { table: KEYED_TABLE.schedule, topicId: topic.id, partition: 0, key };
+    if (value !== undefined) topic.claimedIndex = writes.openIndex;
     batcher.addCommand((writer) =>
       putCommand(
         writer,

@@ -23,7 +23,7 @@ import type { WaitingReaders } from "./waiters.ts";
 export class Applier {
   /** Consumers that wait for new records; undefined while the log is being recovered. */
   readers: WaitingReaders | undefined;
-  /** Called when a command has created, changed or deleted a topic; not for new records. */
+  /** Called when a command has created, changed, closed or deleted a topic; not for new records. */
   onTopicChange: (topicId: number) => void = () => undefined;
   /** Called when an applied log entry has changed a namespace of the key-value store. */
   onKeyChange: (namespace: Namespace, index: number) => void = () => undefined;
@@ -70,7 +70,7 @@ export class Applier {
     if (header.kind === ENTRY_KIND.commands) {
       const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
       const commands = this.#commands.reset(bytes, view, start, start + header.commandBytes);
-      while (commands.next()) this.#command(commands, header.index);
+      while (commands.next()) this.#command(commands, header);
       assert(!commands.isBroken, "Entry %s must hold whole commands", header.index);
     } else {
       assert(
@@ -86,8 +86,8 @@ export class Applier {
     this.appliedIndex = header.index;
   }
 
-  #command(commands: CommandCursor, index: number): void {
-    if (commands.kind === COMMAND.chunk) this.#chunk(commands);
+  #command(commands: CommandCursor, { index, timestampMs }: EntryHeader): void {
+    if (commands.kind === COMMAND.chunk) this.#chunk(commands, timestampMs);
     else if (isKvCommand(commands.kind)) this.onKeyChange(this.#kv.apply(commands, index), index);
     else if (commands.kind === COMMAND.configured) {
       const command = commands.control();
@@ -100,7 +100,7 @@ export class Applier {
     }
   }
 
-  #chunk(commands: CommandCursor): void {
+  #chunk(commands: CommandCursor, timestampMs: number): void {
     const { partition } = commands;
     const topic = this.#state.applyChunk(
       commands.topicId,
@@ -109,6 +109,7 @@ export class Applier {
       commands.chunkCount,
       commands.chunkPlainBytes,
     );
+    topic.writtenMs = timestampMs;
     if (topic.nextOffset[partition] === topic.writtenOffset[partition])
       this.#grant(topic, partition);
   }

@@ -189,14 +189,14 @@ const lengthOf = (list: unknown): number => (Array.isArray(list) ? list.length :
 /** Counts the parts of a body that is not validated yet. Each lease in `settle` and each offset in `commit` is one part. */
 function partsRefusal(body: unknown): Refusal | undefined {
   if (!isContainer(body)) return undefined;
-  const { expect, produce, commit, kv, settle, schedule, unschedule } = body;
+  const { expect, produce, commit, kv, settle, schedule, unschedule, close } = body;
   const leases = Array.isArray(settle)
     ? settle.map((one: { ack?: unknown } | null) => one?.ack)
     : [];
   const offsets = (Array.isArray(commit) ? commit : []).map((one: { offsets?: unknown } | null) =>
     isContainer(one?.offsets) ? Object.keys(one.offsets).slice(1) : [],
   );
-  const lists = [expect, produce, commit, kv, schedule, unschedule, ...leases, ...offsets];
+  const lists = [expect, produce, commit, kv, schedule, unschedule, close, ...leases, ...offsets];
   const parts = lists.reduce<number>((sum, list) => sum + lengthOf(list), 0);
   if (parts <= TRANSACTION_PARTS_MAX) return undefined;
   return refuse(

@@ -20,7 +20,7 @@ import {
   recordsGate,
   WaitingLine,
 } from "../../serving/mod.ts";
-import { END_MARK, originOf } from "../event-ids.ts";
+import { CLOSED_MARK, END_MARK, originOf } from "../event-ids.ts";
 import type { HttpServices } from "../services.ts";
 import { commentAt, endAt } from "./event-stream.ts";
 import { type NextChunk, StreamEnd, type StreamSource } from "./stream-source.ts";
@@ -49,6 +49,7 @@ export interface TailStart {
 const EMPTY_LINE = Uint8Array.of(10);
 
 const COMPLETE = "complete";
+const CLOSED = "closed";
 /** The reason with which a stream ends whose topic is gone, even if another has its name now. */
 export const TOPIC_DELETED = "topic_deleted";
 /** The event id that resumes at the first record of every partition. */
@@ -57,6 +58,15 @@ export const FROM_FIRST = "-1";
 /** What a tail reads, for the origin of its ids. */
 export const subjectOf = (name: string, partition: number | undefined): string =>
   `tail ${name} ${partition}`;
+
+/** Whether a topic is closed, and has nothing at or after the offsets of a tail. */
+export const hasEnded = (
+  topic: PinnedTopic,
+  partition: number | undefined,
+  offsets: readonly number[],
+): boolean =>
+  topic.isClosed &&
+  offsets.every((offset, part) => offset >= topic.partition(partition ?? part).nextOffset);
 
 /** The reason with which a stream ends when its topic cannot be read any more. */
 const reasonOf = ({ code }: Refusal): string =>
@@ -192,6 +202,8 @@ export class TailSource implements StreamSource {
     if (next === "removed") return this.end("offset_out_of_range", true);
     if (topic === undefined || !next?.length) {
       if (this.#isComplete) return "poll again";
+      if (topic !== undefined && hasEnded(topic, this.#request.partition, this.#offsets))
+        return this.end(CLOSED);
       // A tail with an end waits only for the bucket.
       const isStale = !this.#request.hasEnd && this.#services.broker.staleGate() !== undefined;
       return isStale ? this.end("not_ready", true) : undefined;
@@ -314,8 +326,8 @@ export class TailSource implements StreamSource {
     // If the topic was deleted, reset the event id: Server-Sent Events clients reconnect with the last id, which is an offset in the deleted topic.
     if (reason === TOPIC_DELETED) return endAt(reason, FROM_FIRST);
     const id = this.#position();
-    const isMarked = reason === COMPLETE && id !== undefined && this.#origin !== "";
-    return endAt(reason, isMarked ? id + END_MARK : id);
+    const mark = reason === COMPLETE ? END_MARK : reason === CLOSED ? CLOSED_MARK : "";
+    return endAt(reason, id !== undefined && this.#origin !== "" ? id + mark : id);
   }
 
   subscribe(wake: () => void): () => void {

@@ -102,6 +102,7 @@ function consume(
     offsets: query.offsets,
     sinceMs: since.value,
     isStrict: query.strict,
+    needsTopic: query.existing,
     limit: query.limit ?? limits.CONSUME_RECORDS_DEFAULT,
     minCount: query.min_count,
     waitMs: waitMsOf(call.grant, query.wait_ms ?? 0),
@@ -168,7 +169,7 @@ function reply(
     replyWithPage(services, scope, fetched, query, () => {
       const isTruncated = parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
       broker.givenPages.note(topic.id, path.group, parts, isTruncated);
-      return endOfPage();
+      return endOfPage() + (fetched.isLast && !isTruncated ? ',"closed":true' : "");
     });
   if (path.partition !== undefined && only !== undefined) {
     const committed = broker.committedOffset(topic.id, only.partition, path.group) ?? null;

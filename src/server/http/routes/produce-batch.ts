@@ -5,6 +5,7 @@ import type { BatchResult } from "../../../base/model/batch.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { DUPLICATE, isRepeat } from "../../../base/model/produce.ts";
 import {
+  shapeRefusal,
   type TopicTraffic,
   valueBytesMaxOf,
   whyNotCreated,
@@ -80,9 +81,11 @@ class BatchHandler implements WriteHandler {
     if (topic === undefined) {
       const refusal = whyNotCreated(this.#services, name, query, grant.may("write", name));
       if (refusal !== undefined) return refusal;
-      createTopicFor(this.#services, slot, name, again, timeoutMs);
+      createTopicFor(this.#services, slot, name, again, timeoutMs, query.shape);
       return "later";
     }
+    const differs = query.shape && shapeRefusal(topic, query.shape);
+    if (differs !== undefined) return differs;
     // A batch alone must fit, even where the limit is the size of one body.
     const held = Math.min(
       resultsBytes(read.value),

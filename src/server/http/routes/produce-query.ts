@@ -4,6 +4,7 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Ack } from "../../../base/model/produce.ts";
 import { type RecordTraits, traitsOf } from "../../../base/model/record.ts";
+import type { TopicShape } from "../../serving/mod.ts";
 import { HEADERS_RULE, type HeaderPair, parseHeaders } from "../record-headers.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { ProduceLinesQuerySchema, ProduceQuerySchema } from "../schemas/requests.ts";
@@ -28,6 +29,11 @@ export class ProduceQuery {
   traits: RecordTraits | undefined = undefined;
   /** Whether the lines of an NDJSON body are base64. */
   isBase64 = false;
+  /** Whether the topic must exist. */
+  isExisting = false;
+  /** What a new topic gets, and an existing one must have; undefined: not given. */
+  shape: TopicShape | undefined = undefined;
+  closes = false;
   warnings: string[] | undefined = undefined;
 
   /** Adds to the warnings of the reply. */
@@ -49,6 +55,9 @@ export class ProduceQuery {
     this.headers = undefined;
     this.traits = undefined;
     this.isBase64 = false;
+    this.isExisting = false;
+    this.shape = undefined;
+    this.closes = false;
     this.warnings = undefined;
   }
 }
@@ -95,6 +104,11 @@ function readBySchema(url: string, query: ProduceQuery, isBatch: boolean): Refus
     false,
     said.event_time_ms ?? -1,
   );
+  query.isExisting = said.existing ?? false;
+  const { expire_after_ms: expireAfterMs, partitions } = said;
+  query.shape =
+    (expireAfterMs ?? partitions) === undefined ? undefined : { partitions, expireAfterMs };
+  query.closes = said.close ?? false;
   query.isBase64 = "encoding" in said && said.encoding === "b64";
   query.headers = said.headers && parseHeaders(said.headers);
   if (said.headers !== undefined && query.headers === undefined)
@@ -120,6 +134,8 @@ function plainNumber(url: string, from: number, to: number): number {
 // A `timeout_ms` up to this value is always valid, so the fast query parser accepts it. The schema checks larger values.
 const PLAIN_TIMEOUT_MS_MAX = 100_000;
 
+const EXISTING = "existing=1";
+
 /** The fast parser for the common form of a produce request's query string. Returns false when the schema must parse it instead. */
 function readPlain(url: string, start: number, query: ProduceQuery): boolean {
   let at = start;
@@ -144,7 +160,9 @@ function readPlain(url: string, start: number, query: ProduceQuery): boolean {
       if (query.key !== undefined) return false;
       query.key = plainBytes(url, equals + 1, end);
       if (query.key === undefined || query.key.length === 0) return false;
-    } else {
+    } else if (end - at === EXISTING.length && url.startsWith(EXISTING, at) && !query.isExisting)
+      query.isExisting = true;
+    else {
       // Leave other query parameters to the slower, schema-based parser: `ack`, `timing` and `expected_offset` are rare,
       // and an unknown name may be the percent-encoded form of a known name.
       return false;

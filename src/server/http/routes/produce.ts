@@ -10,7 +10,10 @@ import { encodeHeaders } from "../../../base/model/record.ts";
 import { noSuchPartition } from "../../../engine/topics/mod.ts";
 import {
   createOnDemand,
+  shapeRefusal,
+  type TopicShape,
   tooLarge,
+  topicRefusal,
   valueBytesMaxOf,
   whyNotCreated,
   writableTopic,
@@ -131,15 +134,18 @@ class ProduceHandler implements WriteHandler {
     if (query.traits?.isNull && body.length > 0) return NOT_EMPTY;
     const timeoutMs = timeoutOf(query.timeoutMs, config);
     const mayCreate = grant.may("write", topicName);
+    if (query.closes && !mayCreate) return topicRefusal(grant, "write", topicName);
     if (topic === undefined || topic.isBeingDeleted === true) {
       const refusal =
         whyNotCreated(this.#services, topicName, query, mayCreate) ??
         this.#refusalOfBody(body, request);
       if (refusal !== undefined) return refusal;
-      createTopicFor(this.#services, slot, topicName, again, timeoutMs);
+      createTopicFor(this.#services, slot, topicName, again, timeoutMs, query.shape);
       return "later";
     }
     if (query.partition >= topic.partitions) return noSuchPartition(topic, query.partition);
+    const differs = query.shape && shapeRefusal(topic, query.shape);
+    if (differs !== undefined) return differs;
 
     const produce = this.#request;
     produce.topicId = topic.id;
@@ -154,7 +160,8 @@ class ProduceHandler implements WriteHandler {
     const prefix = hasOthers && request.headers.has("ce-id") ? "ce-" : undefined;
     const pairs = hasOthers ? recordHeadersOf(request.headers, own, prefix) : own;
     produce.headers = pairs && encodeHeaders(pairs);
-    produce.mayCreate = mayCreate;
+    produce.mayCreate = mayCreate && !query.isExisting;
+    produce.closes = query.closes;
     produce.traits = query.traits;
     if (this.#isBatch) {
       const lines = this.#linesOf(body, request, valueBytesMaxOf(config, topic));
@@ -216,10 +223,11 @@ export function createTopicFor(
   name: string,
   again: () => void,
   timeoutMs: number,
+  shape?: TopicShape,
 ): void {
   const { broker, waiters } = services;
   waiters.suspend(slot);
-  createOnDemand(services, name, { timeoutMs }).then(
+  createOnDemand(services, name, { timeoutMs, shape }).then(
     (created) => {
       if (created.ok && created.value) waiters.add(slot, ',"created":true');
       // If the new topic is already being deleted, the next attempt creates it once more.

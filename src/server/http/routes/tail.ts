@@ -26,6 +26,7 @@ import { streamedReply } from "../reply/streamed-reply.ts";
 import type { TailForm } from "../reply/tail-chunk.ts";
 import {
   FROM_FIRST,
+  hasEnded,
   subjectOf,
   type TailRequest,
   TailSource,
@@ -52,7 +53,7 @@ const PARTITION: RouteDoc = {
   memory: "own",
   summary: "Stream new records of a partition",
   description:
-    "Streams records as Server-Sent Events. A client that reconnects with the last `id` as `Last-Event-ID` continues after that record. If the topic does not exist yet, the stream waits for it and starts at its first record. With `Accept: application/x-ndjson` the stream has one JSON record per line, or with `encoding=raw` only the values, as `application/octet-stream`.",
+    "Streams records as Server-Sent Events. A client that reconnects with the last `id` as `Last-Event-ID` continues after that record. If the topic does not exist yet, the stream waits for it and starts at its first record. A closed topic ends with the event `end`, and a reconnect after that gets 204. With `Accept: application/x-ndjson` the stream has one JSON record per line, or with `encoding=raw` only the values, as `application/octet-stream`.",
   tag: "records",
   access: "read",
   params: PartitionPath,
@@ -120,6 +121,9 @@ interface Wanted {
 /** Where a tail starts. `isReplaced`: the client has come back to a topic that was deleted. */
 type Start = TailStart & { readonly isReplaced?: boolean };
 
+/** Only this status keeps `EventSource` from coming back (HTML Standard, 9.2.3). */
+const nothingMore = (): Outcome => succeed(new Response(null, { status: 204 }));
+
 async function tail(
   services: HttpServices,
   call: Call,
@@ -143,13 +147,13 @@ async function open(
     return fail(invalidParameter("encoding", "raw", "needs Accept: application/x-ndjson"));
   const form: TailForm = !wantsLines ? "events" : encoding === "raw" ? "raw" : "lines";
   const last = resumedAt(call.request, query.last_event_id);
-  // Only this status keeps `EventSource` from coming back (HTML Standard, 9.2.3).
-  if (hasEnd && form === "events" && last?.isEnd)
-    return succeed(new Response(null, { status: 204 }));
+  if (hasEnd && form === "events" && last?.isEnd) return nothingMore();
   // A follower may lack the last records, or the whole topic.
-  const caughtUp = hasEnd
-    ? await services.broker.readBarrier(services.config.writeTimeoutMs)
-    : undefined;
+  const isMissing = query.existing === true && services.liveBroker?.topic(path.topic) === undefined;
+  const caughtUp =
+    hasEnd || isMissing
+      ? await services.broker.readBarrier(services.config.writeTimeoutMs)
+      : undefined;
   if (caughtUp?.ok === false) return caughtUp;
   await services.pollScheduler.take(
     readerClassFor(services.liveBroker, path.topic, path.partition),
@@ -158,10 +162,15 @@ async function open(
   const from = hasEnd && !hasStart ? { ...query, offset: -1 } : query;
   const start = await startOf(services, call, path, from);
   if (!start.ok) return start;
-  if (hasEnd && start.value.topic === undefined) return fail(noTopic(path.topic));
+  const { topic, offsets, isReplaced } = start.value;
+  if (topic === undefined && last?.isClosed) return nothingMore();
+  if (topic === undefined && (hasEnd || query.existing)) return fail(noTopic(path.topic));
+  // A stream of events says that it is closed before it stops, if its ids can tell that it has.
+  const knowsEnd = form !== "events" || (last && (last.isClosed || last.tag === undefined));
+  if (knowsEnd && !hasEnd && !isReplaced && topic && hasEnded(topic, path.partition, offsets))
+    return nothingMore();
   // It is told like a client that was connected at the deletion, and then comes back for the first record.
-  if (start.value.isReplaced && form === "events")
-    return succeed(endedReply(TOPIC_DELETED, FROM_FIRST));
+  if (isReplaced && form === "events") return succeed(endedReply(TOPIC_DELETED, FROM_FIRST));
   const crowded = services.longPolls.streamRefusalOf(call.grant.scope);
   if (crowded !== undefined) return fail(crowded);
   const headers = {

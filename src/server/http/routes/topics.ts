@@ -1,12 +1,13 @@
-// Routes that create, list, configure and delete topics.
+// Routes that create, list, configure, close and delete topics.
 
 import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { RETENTION_ALL_TOPICS } from "../../../base/model/command-codec.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import { onlyOutcome } from "../../../engine/broker/mod.ts";
-import type { SettingChanges } from "../../../engine/topics/mod.ts";
+import { EXPIRY, type SettingChanges } from "../../../engine/topics/mod.ts";
 import {
   findTopic,
   holdTopic,
@@ -23,6 +24,7 @@ import { jsonReply } from "../reply/replies.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import {
+  CloseTopicReply,
   CreateTopicReply,
   DeleteTopicReply,
   TopicListReply,
@@ -94,6 +96,19 @@ const CONFIGURE: RouteDoc = {
   reply: TopicReply,
 };
 
+const CLOSE: RouteDoc = {
+  method: "POST",
+  path: "/broker/topics/:topic/close",
+  id: "closeTopic",
+  summary: "Close a topic",
+  description:
+    "The topic takes no more records, and its readers end after the last one. That cannot be undone. Closing a closed topic changes nothing.",
+  tag: "topics",
+  access: "write",
+  params: TopicPath,
+  reply: CloseTopicReply,
+};
+
 const DELETE: RouteDoc = {
   method: "DELETE",
   path: "/broker/topics/:topic",
@@ -115,6 +130,9 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       if (!query.ok) return query;
       const refusal = topicRefusal(call.grant, "full", body.name);
       if (refusal !== undefined) return fail(refusal);
+      const { expire_after_ms: expiry, settings } = body;
+      if (expiry !== undefined && settings?.[EXPIRY] !== undefined)
+        return fail(invalidParameter("expire_after_ms", expiry, `excludes the setting ${EXPIRY}`));
       const created = await services.deadlines.bound(
         services.broker.createTopic({
           name: body.name,
@@ -124,7 +142,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
           maxBytes: body.retention?.max_bytes,
           partitioner: body.partitioner,
           replicas: body.replication_factor,
-          settings: body.settings && changesOf(body.settings),
+          settings: changesOf({ ...settings, ...(expiry && { [EXPIRY]: expiry }) }),
           defaults: newTopicDefaults(services),
           isStrict: query.value.strict ?? false,
           ...(query.value.existing === true && { expects: "existing" }),
@@ -183,6 +201,10 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       );
     }),
   ),
+  guarded(services, CLOSE, async ({ params: { topic = "" } }) => {
+    const closed = await services.deadlines.bound(services.broker.closeTopic(topic));
+    return closed.ok ? succeed(jsonReply({ ok: true, closed: true })) : closed;
+  }),
   guarded(services, DELETE, async (call) => {
     const { topic: name = "" } = call.params;
     const topic = findTopic(services, call.grant, name);
@@ -278,7 +300,7 @@ function describe({ monitor }: HttpServices, topic: PinnedTopic, isBrief = false
     };
   });
   const { ttlMs, maxBytes } = broker.retention(id);
-  const { partitioner, named } = broker.topicSettings(id);
+  const { partitioner, named, expireAfterMs } = broker.topicSettings(id);
   const { groups, nextAfter } = isBrief
     ? { groups: [], nextAfter: null }
     : groupsOf(topic, { limit: limits.TOPIC_GROUPS_SHOWN_MAX });
@@ -292,11 +314,14 @@ function describe({ monitor }: HttpServices, topic: PinnedTopic, isBrief = false
     mode: topic.mode,
     partitions,
     retention: { ttl_ms: ttlMs, max_bytes: maxBytes },
+    ...(topic.isClosed && { closed: true }),
+    ...(expireAfterMs > 0 && { expire_after_ms: expireAfterMs, expires_ms: broker.expiresMs(id) }),
     ...(partitioner !== "xxhash32" && { partitioner }),
     ...(Object.keys(named).length > 0 && { settings: named }),
-    ...(general.ttlMs + general.maxBytes > 0 && {
-      default_retention: { ttl_ms: general.ttlMs, max_bytes: general.maxBytes },
-    }),
+    ...(general.ttlMs + general.maxBytes > 0 &&
+      expireAfterMs === 0 && {
+        default_retention: { ttl_ms: general.ttlMs, max_bytes: general.maxBytes },
+      }),
     ...(isBrief && {
       records: ranges.reduce((sum, range) => sum + topic.recordCount(range.partition), 0),
       bytes: ranges.reduce((sum, range) => sum + range.bytes, 0),

@@ -56,7 +56,7 @@ const DOC: RouteDoc = {
   id: "transact",
   summary: "Run a transaction",
   description:
-    "Checks all conditions in `expect` first. Then it applies `produce`, `commit`, `kv`, `settle`, `schedule` and `unschedule` atomically, as one log entry. When the transaction is refused, `failed` names the part that caused it.",
+    "Checks all conditions in `expect` first. Then it applies `produce`, `commit`, `kv`, `settle`, `schedule`, `unschedule` and `close` atomically, as one log entry. When the transaction is refused, `failed` names the part that caused it.",
   tag: "records",
   access: "transact",
   query: TransactionQuery,
@@ -208,7 +208,7 @@ function transactionOf(
   messageBytesMax: number,
   isWide: boolean,
 ): Result<Transaction, Refusal> {
-  const { expect = [], produce = [], kv = [], idempotency_key: name } = body;
+  const { expect = [], produce = [], kv = [], close = [], idempotency_key: name } = body;
   const commit = (body.commit ?? []).flatMap((one, part) => {
     const { member = body.member, generation = body.generation } = one;
     if (!("offsets" in one)) return { ...one, member, generation, part };
@@ -232,11 +232,11 @@ function transactionOf(
   );
   const schedules = scheduleChangesOf(body, grant);
   if (!schedules.ok) return schedules;
-  if ([produce, commit, kv, settle, schedules.value].every(({ length }) => length === 0)) {
+  if ([produce, commit, kv, settle, schedules.value, close].every(({ length }) => length === 0)) {
     return fail(
       refuse(
         "missing_fields",
-        "A transaction must have at least one of produce, commit, kv, settle, schedule and unschedule",
+        "A transaction must have at least one of produce, commit, kv, settle, schedule, unschedule and close",
       ),
     );
   }
@@ -283,6 +283,7 @@ function transactionOf(
     kv: keys,
     settle,
     schedules: schedules.value,
+    close,
     ack,
   });
 }
@@ -339,7 +340,7 @@ function isRepeat(one: KeyPart, earlier: KeyPart | undefined): boolean {
 
 /** Returns why a client may not run some part of a transaction; undefined when it may run all. */
 function refusalOf(grant: Grant, transaction: Transaction): Refusal | undefined {
-  const { expect, produce, commit, kv, settle, schedules = [] } = transaction;
+  const { expect, produce, commit, kv, settle, schedules = [], close = [] } = transaction;
   const groups = expect.filter((one) => one.kind !== "key");
   const keys = expect.filter((one) => one.kind === "key");
   const inTopics = <Part extends { readonly topic: string }>(
@@ -355,6 +356,7 @@ function refusalOf(grant: Grant, transaction: Transaction): Refusal | undefined 
     inTopics(settle, (part) => groupRefusal(grant, part, "consume")) ??
     inTopics(schedules, ({ topic }) => topicRefusal(grant, "write", topic)) ??
     inTopics(groups, ({ topic }) => topicRefusal(grant, "read", topic)) ??
+    firstOf(close, (topic) => topicRefusal(grant, "write", topic)) ??
     firstOf(kv, ({ namespace }) => namespaceRefusal(grant, "write", namespace)) ??
     firstOf(keys, ({ namespace }) => namespaceRefusal(grant, "read", namespace))
   );

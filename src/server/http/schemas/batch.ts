@@ -11,7 +11,15 @@ import { ProduceQuerySchema } from "./requests.ts";
 
 /** URL parameters of a batch. */
 export const BatchQuery = v.object({
-  ...v.pick(ProduceQuerySchema, ["timeout_ms", "timing", "durable", "ack"]).entries,
+  ...v.pick(ProduceQuerySchema, [
+    "timeout_ms",
+    "timing",
+    "durable",
+    "ack",
+    "existing",
+    "partitions",
+    "expire_after_ms",
+  ]).entries,
   idempotency_key: bytes(
     1,
     limits.IDEMPOTENCY_KEY_BYTES_MAX,

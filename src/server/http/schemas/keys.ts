@@ -361,6 +361,12 @@ export const TransactionBody = v.object({
   ),
   schedule: v.optional(v.array(v.object({ ...scheduleName, ...ScheduleBody.entries }))),
   unschedule: v.optional(v.array(v.object(scheduleName))),
+  close: v.optional(
+    v.pipe(
+      v.array(nameInBody("Name of a topic.")),
+      v.description("Topics that are closed, after the records that this transaction gives them."),
+    ),
+  ),
   kv: v.optional(
     v.array(
       v.union(

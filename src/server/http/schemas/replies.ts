@@ -256,12 +256,17 @@ export const RecordReply = v.strictObject({
   ),
 });
 
+const closedRead = v.optional(
+  v.pipe(yes, v.description("The topic is closed, and no record follows this page.")),
+);
+
 /** Reply to a consume request for one partition. */
 export const ConsumeReply = v.strictObject({
   messages: v.array(RecordReply),
   count,
   next_offset: count,
   committed_offset: v.nullable(count),
+  closed: closedRead,
   truncated: v.boolean(),
   warnings,
 });
@@ -279,6 +284,7 @@ export const ConsumeTopicReply = v.strictObject({
   commit: offsetsByPartition("The `offsets` to commit once the records are processed."),
   generation: v.optional(v.pipe(count, v.description("For a member: send it with the commit."))),
   partitions: v.optional(v.pipe(v.array(count), v.description("For a member: what it holds."))),
+  closed: closedRead,
   truncated: v.boolean(),
   warnings,
 });
@@ -342,6 +348,13 @@ const topicEntries = {
       bytes: count,
       ...transactionFields,
     }),
+  ),
+  closed: v.optional(v.pipe(yes, v.description("The topic takes no more records."))),
+  expire_after_ms: v.optional(
+    v.pipe(count, v.description("The time without a write after which the topic is deleted.")),
+  ),
+  expires_ms: v.optional(
+    v.pipe(count, v.description("The earliest time of that deletion, in milliseconds since 1970.")),
   ),
   groups: GroupPlaces,
   groups_truncated: v.optional(
@@ -443,6 +456,9 @@ export const TopicListReply = v.strictObject({
   truncated: v.boolean(),
   total: v.pipe(count, v.description("Number of matching topics on all pages.")),
 });
+
+/** Reply to the closing of a topic. */
+export const CloseTopicReply = v.strictObject({ ok: yes, closed: yes });
 
 /** Reply to the deletion of a topic. */
 export const DeleteTopicReply = v.strictObject({ ok: yes, deleted: yes, deleted_count: count });

@@ -3,7 +3,12 @@
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
-import { isKafkaGroupName, isName, PARTITIONERS } from "../../../engine/topics/mod.ts";
+import {
+  EXPIRY_MS_MAX,
+  isKafkaGroupName,
+  isName,
+  PARTITIONERS,
+} from "../../../engine/topics/mod.ts";
 import { committer, joining, memberInPath } from "./members.ts";
 import {
   anyCase,
@@ -138,6 +143,18 @@ export const ProduceQuerySchema = v.object({
     ["leader", "majority", "all"],
     "Which nodes must have synced the write before the reply. Default: the node's `RF_HA_WRITE_CONCERN`. `synced` in the reply tells whether that was reached.",
   ),
+  existing: flag("`1`: a missing topic is not created, and the reply is `topic_not_found`."),
+  partitions: integer(
+    1,
+    PARTITIONS_PER_TOPIC_MAX,
+    "The partitions of the topic, if this request creates it. A topic with another number refuses the request. Default 8, or 1 with `expire_after_ms`.",
+  ),
+  expire_after_ms: integer(
+    1,
+    EXPIRY_MS_MAX,
+    "The expiry of the topic, if this request creates it. A topic with another one refuses the request.",
+  ),
+  close: flag("`1` closes the topic in one step with these records. It needs the right `write`."),
 });
 
 /** URL parameters of a produce request with an encoded record. */
@@ -170,7 +187,12 @@ const strictRead = flag(
   "By default, a read from a commit or from an offset above 0 is refused if retention has deleted a record that it would have got. `0`: go on at the first readable offset. `1`: refuse every deleted offset.",
 );
 
+const existingRead = flag(
+  "`1`: a missing topic is the error `topic_not_found`, and is not waited for.",
+);
+
 const consumed = {
+  existing: existingRead,
   ...since,
   limit: atMost(
     limits.CONSUME_RECORDS_MAX,
@@ -226,6 +248,7 @@ export const ConsumeTopicQuery = v.object({
 });
 
 const tailed = {
+  existing: existingRead,
   strict: strictRead,
   ...since,
   access_token: tokenInUrl(),
@@ -342,6 +365,13 @@ export const CreateTopicBody = v.object({
     ),
   ),
   retention: v.optional(RetentionRules),
+  expire_after_ms: v.optional(
+    integerInBody(
+      0,
+      EXPIRY_MS_MAX,
+      "Milliseconds without a write after which the whole topic is deleted: the setting `expire.after.ms`. Default 0: never.",
+    ),
+  ),
   partitioner: v.optional(
     v.pipe(
       anyCase(v.picklist(PARTITIONERS, `must be one of ${PARTITIONERS.join(", ")}`)),

@@ -79,6 +79,8 @@ type Serve = (route: Route, request: Request, params: Params) => Response | Prom
 
 /** Matches key-value URLs whose namespace needs no percent-decoding. The main thread routes all other key-value URLs. */
 const PLAIN_KEY_URL = /^https?:\/\/[^/]+\/kv\/([\w.:-]+)\/[^/?]/;
+/** The parameters of a produce that only the main thread can judge, and escaped names, which may be such. */
+const SHAPING_URL = /[?&](?:close|existing|partitions|expire_after_ms|[^=&]*%)/;
 
 const HOOK_URL = /^https?:\/\/[^/]+\/hooks\/([^/?]+)\/?(?:\?|$)/;
 
@@ -324,7 +326,7 @@ export class HttpThread {
   }
 
   #produce(route: Route, request: Request, { topic = "" }: Params): Response | Promise<Response> {
-    if (this.#broker.knows(topic) && this.#isOrdinary(request))
+    if (this.#broker.knows(topic) && !SHAPING_URL.test(request.url) && this.#isOrdinary(request))
       return withCors(this.#config.corsOrigins, request, route.serve(request, { topic }));
     return this.#requests.pass(request).then((reply) => {
       if (reply.ok && !this.#broker.knows(topic)) this.#broker.ask(topic);

@@ -18,20 +18,14 @@ import type { ChainEnd } from "../format/segment.ts";
 import { KeyItems } from "./key-items.ts";
 import { MessageItems } from "./message-items.ts";
 import { type KeyKind, type KeyMemory, RangedItems } from "./ranged-items.ts";
-import {
-  compareItems,
-  copyItem,
-  isWindowItem,
-  keyKind,
-  replaces,
-  StateFileWriter,
-} from "./state-file.ts";
+import { isWindowItem, keyFixedBytes, keyKind, replaces, StateFileWriter } from "./state-file.ts";
 
 /** Builds a segment's file of state changes (delta) by collecting the last change of each topic, group, key and so on. */
 export class DeltaBuilder {
   /** Whether a command concerns a watch of keys. */
   hasKeys = false;
-  readonly #keyed = new Map<string, Uint8Array>();
+  /** The changes of topics, partitions, queues and so on, by their `keyKind`. */
+  readonly #objects = new Map<number, RangedItems>();
   readonly #memory: KeyMemory | undefined;
   readonly #groups: RangedItems;
   readonly #keys: RangedItems;
@@ -40,7 +34,6 @@ export class DeltaBuilder {
   /** Undefined once the idempotency keys have outgrown their memory. They then take a pass of their own. */
   #window: ByteWriter | undefined = new ByteWriter(1 << 16);
   readonly #cursor = new CommandCursor();
-  readonly #earlier = new CommandCursor();
   readonly #scratch = new ByteWriter();
   #topicIdMax = 0;
 
@@ -73,14 +66,15 @@ export class DeltaBuilder {
   }
 
   #keep(item: CommandCursor): void {
-    const key = keyText(item);
-    const known = this.#keyed.get(key);
-    if (known !== undefined) {
-      const earlier = this.#earlier.reset(known, viewOf(known), 0, known.length);
-      earlier.next();
-      if (!replaces(item, earlier)) return;
+    const kind = keyKind(item.kind);
+    let items = this.#objects.get(kind);
+    if (items === undefined) {
+      // Progress is in no entry, so it cannot be read again.
+      const memory = kind === COMMAND.progressed ? undefined : this.#memory;
+      items = new RangedItems(new KeyItems(objectsOf(kind), mergeObjects), memory);
+      this.#objects.set(kind, items);
     }
-    this.#keyed.set(key, copyItem(item));
+    items.add(item);
   }
 
   addProgress(key: number, nextOffset: number, bytesAdded: number): void {
@@ -91,23 +85,18 @@ export class DeltaBuilder {
       nextOffset,
       bytesAdded,
     });
-    const item = this.#scratch.written().slice();
-    this.#keyed.set(`progress ${key}`, item);
+    const { bytes, length } = this.#scratch;
+    this.#cursor.reset(bytes, viewOf(bytes), 0, length).next();
+    this.#keep(this.#cursor);
   }
 
   write(files: Files, name: string, sequence: number, clusterId: string, chain: ChainEnd): void {
-    const items = [...this.#keyed.values()].map((bytes) => {
-      const cursor = new CommandCursor().reset(bytes, viewOf(bytes), 0, bytes.length);
-      cursor.next();
-      return cursor;
-    });
-    items.sort(compareItems);
+    const objects = [...this.#objects].sort(([one], [other]) => one - other);
     const writer = new StateFileWriter(files, name);
     const put = ({ bytes, start, bodyEnd }: CommandCursor): void =>
       writer.item(bytes, start, bodyEnd);
     const putKinds = (from: number, to: number): void => {
-      for (const item of items)
-        if (keyKind(item.kind) >= from && keyKind(item.kind) < to) put(item);
+      for (const [kind, items] of objects) if (kind >= from && kind < to) items.write(writer);
     };
     // State changes are written in the order of their command kinds.
     putKinds(0, COMMAND.groupCommitted);
@@ -157,24 +146,18 @@ function mergeOffsets(later: CommandCursor, earlier: CommandCursor): number | un
 const isOfNamespace = (kind: number): boolean =>
   kind === COMMAND.namespaceCreated || kind === COMMAND.namespaceRemoved;
 
-/** A map key for the object (topic, group, ...) that a command changes. Keys are equal exactly when `compareItems` is 0. */
-function keyText(item: CommandCursor): string {
-  switch (item.kind) {
-    case COMMAND.topicCreated:
-    case COMMAND.topicDeleted:
-      return `topic ${item.topicId}`;
-    case COMMAND.queueSet:
-    case COMMAND.queueDeleted:
-      return `queue ${item.topicId}`;
-    case COMMAND.configured:
-    case COMMAND.featureLevel:
-      return `${item.kind}`;
-    case COMMAND.namespaceCreated:
-    case COMMAND.namespaceRemoved:
-      return `namespace ${item.topicId}`;
-    case COMMAND.namespaceFloor:
-      return `${item.kind} ${item.topicId}`;
-    default:
-      return `${item.kind} ${item.topicId} ${item.partition}`;
-  }
+/** The objects of one `keyKind`, which have no name. Their ids have the order of `compareItems`. */
+function objectsOf(kind: number): KeyKind {
+  const isSingle = kind === COMMAND.configured || kind === keyKind(COMMAND.featureLevel);
+  const hasPartition = keyFixedBytes(kind) === 6;
+  return {
+    has: (other) => keyKind(other) === kind,
+    // The factor exceeds every partition field, and is odd, so that a hash of the low 32 bits gets all of the topic's id.
+    id: (item) => (isSingle ? 0 : item.topicId * 0x1_00_01 + (hasPartition ? item.partition : 0)),
+    keyStart: ({ bodyStart }) => bodyStart,
+    keyEnd: ({ bodyStart }) => bodyStart,
+  };
 }
+
+const mergeObjects = (later: CommandCursor, earlier: CommandCursor): number | undefined =>
+  replaces(later, earlier) ? later.kind : undefined;

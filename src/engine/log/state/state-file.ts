@@ -9,16 +9,9 @@
 //
 // Then each section in blocks: length u32 | checksum u32 | items. An item is a command (model/command-codec.ts).
 
-import { assert } from "../../../base/lib/assert.ts";
 import { ByteWriter, copyBytes, getU64, putU64, viewOf } from "../../../base/lib/codecs/bytes.ts";
 import { crc32 } from "../../../base/lib/codecs/checksum.ts";
-import {
-  COMMAND,
-  COMMAND_HEADER_BYTES,
-  CommandCursor,
-  isKeyed,
-  isMessage,
-} from "../../../base/model/command-codec.ts";
+import { COMMAND, CommandCursor, isKeyed, isMessage } from "../../../base/model/command-codec.ts";
 import { isOfGroup } from "../../../base/model/group-commands.ts";
 import { keyedIdentityOf } from "../../../base/model/keyed-commands.ts";
 import { kvKeyOf } from "../../../base/model/kv-codec.ts";
@@ -281,7 +274,7 @@ export function keyKind(kind: number): number {
 }
 
 /** Number of bytes at the start of a command's body that identify what it changes, such as a topic id. A name that follows is not counted. */
-function keyFixedBytes(kind: number): number {
+export function keyFixedBytes(kind: number): number {
   switch (kind) {
     case COMMAND.topicCreated:
     case COMMAND.topicDeleted:
@@ -333,9 +326,3 @@ export function replaces(later: CommandCursor, earlier: CommandCursor): boolean 
  */
 export const isWindowItem = (kind: number): boolean =>
   kind === COMMAND.remembered || kind === COMMAND.settings;
-
-/** Copies one command out of the state file block that was read. */
-export function copyItem(item: CommandCursor): Uint8Array {
-  assert(item.bodyEnd - item.start >= COMMAND_HEADER_BYTES, "An item must have a header");
-  return item.bytes.slice(item.start, item.bodyEnd);
-}

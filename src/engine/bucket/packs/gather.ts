@@ -5,7 +5,7 @@ import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { DiskBytes, diskBytesOf, isReleased, type LiveSegment } from "../../log/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
 import type { BucketDependencies } from "../dependencies.ts";
-import { addMovable, largestOf, type Movable, quietOf } from "./choice.ts";
+import { addMovable, fleetingOf, largestOf, type Movable, quietOf } from "./choice.ts";
 import { Gathered } from "./gathered.ts";
 import type { Pace } from "./pace.ts";
 
@@ -46,9 +46,12 @@ export async function gather(
   const surplus = await surplusOf(deps, gathered, pace);
   const { files, movable, isShort } = surplus;
   const quietBytes = isShort ? 0 : settings.localBytes * tuning.quietShare;
+  const fleeting = isShort ? [] : fleetingOf(movable, tuning.packBytesMin);
+  for (const topic of fleeting) movable.delete(topic);
   const quiet = quietOf(movable, tuning.packBytesMin, quietBytes);
   for (const topic of quiet) movable.delete(topic);
-  status.backlogBytes = quiet.length > 0 && movable.size === 0 ? 0 : surplus.bytes;
+  status.backlogBytes =
+    quiet.length + fleeting.length > 0 && movable.size === 0 ? 0 : surplus.bytes;
   if (surplus.bytes === 0 || movable.size === 0 || status.fence !== undefined) return gathered;
   // Going below the budget makes fewer and larger packs.
   const wantedBytes = surplus.bytes + settings.localBytes * tuning.roundExtraShare;

@@ -57,3 +57,23 @@ test.each([1 << 24, 400_000])(
     expect(topics.map((topic) => node.values(topic).length)).toEqual(topics.map(() => 12));
   },
 );
+
+test("small topics that expire get no packs while the disk has room", () => {
+  const node = SimNode.ready(simDisk(), OPTIONS);
+  const settings = new Map([["expire.after.ms", "86400000"]]);
+  const topics = Array.from(
+    { length: 40 },
+    (_, i) =>
+      node.good(node.broker.createTopic({ name: `t${i}`, partitions: 1, settings })).topicId,
+  );
+  const [lasting, prng] = [node.topic("lasting"), new Prng(1)];
+  for (let i = 0; i < 6; i++)
+    for (const topic of [...topics, lasting]) node.produce(topic, noise(prng));
+  node.rest();
+  const { store, status } = startTiering(node, {});
+  runFor(node, 10_000);
+
+  expect(node.replica.state.packs.topicIds()).toEqual([lasting]);
+  expect([store.counts.put, status.backlogBytes]).toEqual([1, 0]);
+  expect(topics.map((topic) => node.values(topic).length)).toEqual(topics.map(() => 6));
+});

@@ -11,9 +11,9 @@ export const NAME_CHARS_MAX = 249;
 /** Maximum length of a consumer group's or namespace's name in characters: room for a topic's name with a short prefix. */
 export const LABEL_CHARS_MAX = 255;
 /** Maximum number of topics of a node: the node keeps metadata of every topic in memory. */
-export const TOPICS_MAX = 10_000;
+export const TOPICS_MAX = 250_000;
 /** Maximum number of partitions of all topics together: each takes a few hundred bytes of memory. */
-export const PARTITIONS_MAX = 100_000;
+export const PARTITIONS_MAX = 250_000;
 /** Maximum number of topics whose ids an HTTP thread keeps. It passes writes to other topics to the main thread. */
 export const THREAD_TOPICS_MAX = 10_000;
 /** Maximum number of topics that one of Kafka's admin requests changes. */

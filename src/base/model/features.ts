@@ -24,5 +24,9 @@ export const FEATURE = {
   topicEnds: 10,
 } as const;
 
+/** The limits below `FEATURE.manyTopics`: an older member needs more memory for each topic, and pauses for long with many. */
+export const EARLIER_TOPICS_MAX = 10_000;
+export const EARLIER_PARTITIONS_MAX = 100_000;
+
 /** The highest feature level that this program supports. */
 export const FEATURE_LEVEL = 10;

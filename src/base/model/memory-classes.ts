@@ -4,7 +4,7 @@
 export const STATE = {
   key_bytes: 1.25,
   schedule_bytes: 1,
-  topics: 3000,
+  topics: 1400,
   partitions: 200,
   // With the jobs that each queue can always track.
   queues: 28_000,

@@ -309,6 +309,11 @@ export class Broker {
     return this.replica.state.topicsChanged;
   }
 
+  /** That number after the last change in each slot of topics (`topic-slots.ts`). */
+  get topicsChangedAt(): Readonly<Float64Array> {
+    return this.replica.state.changedAt;
+  }
+
   topics(): Iterable<TopicView> {
     return this.replica.state.topics();
   }

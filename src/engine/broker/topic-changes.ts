@@ -4,6 +4,7 @@
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type ControlCommand, RETENTION_ALL_PARTITIONS } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { EARLIER_PARTITIONS_MAX, EARLIER_TOPICS_MAX, FEATURE } from "../../base/model/features.ts";
 import { topicConfigured } from "../../base/model/keyed-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
@@ -32,8 +33,8 @@ import {
 } from "../topics/mod.ts";
 import type { ControlLimits, Controls } from "./controls.ts";
 import { SCOPES_OF_IDS } from "./idempotency.ts";
-import { partsByName } from "./owned.ts";
 import { endRefusal, quietCommand } from "./topic-ends.ts";
+import { countOwners } from "./topic-owners.ts";
 
 /** A request to change settings of a topic. */
 export interface SettingsRequest {
@@ -98,23 +99,24 @@ export class TopicChanges {
       this.#topicIdMax = 0;
     });
     const { state } = replica;
-    const partsOf = (amount: (topic: Topic) => number) =>
-      partsByName(
-        shares,
-        () => replica.appliedIndex,
-        () => Array.from(state.topics(), (topic) => [topic.name, amount(topic)]),
-      );
+    const counts = countOwners(state, shares);
+    const earlier = (max: number): number =>
+      state.featureLevel >= FEATURE.manyTopics ? Infinity : max;
     this.#topics = shares.limit({
       name: "topics",
-      max: limits.topicsMax,
+      get max() {
+        return Math.min(limits.topicsMax, earlier(EARLIER_TOPICS_MAX));
+      },
       total: () => state.topicCount + this.#unapplied.size,
-      parts: partsOf(() => 1),
+      parts: () => counts().topics.parts(),
     });
     this.#partitions = shares.limit({
       name: "partitions",
-      max: limits.partitionsMax,
+      get max() {
+        return Math.min(limits.partitionsMax, earlier(EARLIER_PARTITIONS_MAX));
+      },
       total: () => state.partitionCount + this.#unapplied.weight,
-      parts: partsOf(({ partitions }) => partitions),
+      parts: () => counts().partitions.parts(),
     });
   }
 

@@ -212,6 +212,15 @@ export function parseSettings(text: string): TopicSettings {
 /** The settings of a topic for which none were set. */
 export const NO_SETTINGS: TopicSettings = parseSettings("");
 
+/** The names in the order in which a text has them. */
+const TEXT_NAMES: readonly string[] = [
+  "partitioner",
+  "wasCompacted",
+  ...NOTES,
+  ...TOPIC_SETTINGS.keys(),
+  EXPIRY,
+];
+
 /** The JSON text of a `topicConfigured` command. The same settings always give the same text. @param named With the notes. */
 export function settingsTextOf(
   partitioner: Partitioner,
@@ -219,8 +228,10 @@ export function settingsTextOf(
   mayHaveHoles = false,
 ): string {
   const wasCompacted = mayHaveHoles && !isCompacting(named) ? "true" : undefined;
-  const names = ["partitioner", "wasCompacted", ...NOTES, ...TOPIC_SETTINGS.keys(), EXPIRY];
-  return JSON.stringify({ partitioner, wasCompacted, ...named }, names);
+  const all: Record<string, string | undefined> = { partitioner, wasCompacted, ...named };
+  const text: typeof all = {};
+  for (const name of TEXT_NAMES) if (all[name] !== undefined) text[name] = all[name];
+  return JSON.stringify(text);
 }
 
 /** Whether the `cleanup.policy` among settings has `compact`. */

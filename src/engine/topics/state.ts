@@ -18,6 +18,7 @@
 import { assert } from "../../base/lib/assert.ts";
 import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import { Agenda } from "../../base/lib/collections/agenda.ts";
+import { memoized } from "../../base/lib/collections/memo.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
 import {
   COMMAND,
@@ -54,6 +55,7 @@ import {
 } from "../../base/model/pack-commands.ts";
 import { lostBytesIn } from "../../base/model/repair-commands.ts";
 import { decodeTopicEnd } from "../../base/model/topic-end.ts";
+import { TOPIC_SLOTS, topicSlotOf } from "../../base/model/topic-slots.ts";
 import { GroupStartsTable } from "./group-starts.ts";
 import { GroupTable } from "./groups.ts";
 import { HookEvents } from "./hook-events.ts";
@@ -66,9 +68,18 @@ import { QueueTable } from "./queues.ts";
 import { effectiveRule, NO_RULE, type RetentionRule } from "./retention.ts";
 import { ScheduleTable } from "./schedules.ts";
 import { parseSettings } from "./settings.ts";
-import { addPartitions, newTopic, type Topic } from "./topic.ts";
+import { addPartitions, newTopic, type Topic, withEntry, withNumber } from "./topic.ts";
 import { recordCountOf, renewStableEnd, TransactionTable } from "./transactions.ts";
 import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
+
+/** Hears that topics or partitions were added under a name, or removed if the numbers are negative. */
+type OnResize = (name: string, topics: number, partitions: number) => void;
+
+/** Most topics have one of a few settings, and share their text and their parsed form. */
+const settingsOf = memoized(TOPICS_TUNING.sharedValuesMax, (text) => ({
+  text,
+  settings: parseSettings(text),
+}));
 
 /** The state of all topics, groups and idempotency keys, as the log defines it. */
 export class TopicsState {
@@ -93,6 +104,9 @@ export class TopicsState {
   topicIdMax = 0;
   /** Number of topic deletions and changes of settings that were applied to this in-memory state. */
   topicsChanged = 0;
+  /** That number after the last such change of a topic, by the `topicSlotOf` its id. */
+  readonly changedAt = new Float64Array(TOPIC_SLOTS);
+  onResize: OnResize = () => undefined;
   /** The cluster's feature level: the log contains no commands of a higher level (`model/features.ts`). */
   featureLevel = 0;
   /** Set once a repair has cut the log. See `logIdOf`. */
@@ -413,9 +427,9 @@ export class TopicsState {
         // The topic was deleted before this retention command was applied.
         if (topic === undefined) return undefined;
         const { partition, startOffset } = command;
-        const isHigher = startOffset > (topic.startOffset[partition] ?? 0);
-        if (isHigher) topic.startOffset[partition] = startOffset;
-        if (isHigher) topic.bytesBelow[partition] = command.bytesBelow;
+        if (startOffset <= (topic.startOffset[partition] ?? 0)) return topic;
+        topic.startOffset = withNumber(topic.startOffset, partition, startOffset);
+        topic.bytesBelow = withNumber(topic.bytesBelow, partition, command.bytesBelow);
         return topic;
       }
       case "rocketReserved":
@@ -441,7 +455,7 @@ export class TopicsState {
       reservedEnd >= (topic.nextOffset[partition] ?? 0),
       `Partition ${partition} of ${topic.name} is reserved to ${topic.nextOffset[partition]}, not back to ${reservedEnd}`,
     );
-    topic.startOffset[partition] = reservedEnd;
+    topic.startOffset = withNumber(topic.startOffset, partition, reservedEnd);
     topic.nextOffset[partition] = reservedEnd;
     topic.writtenOffset[partition] = reservedEnd;
     topic.reservedOffset[partition] = reservedEnd;
@@ -465,21 +479,22 @@ export class TopicsState {
     if (table === KEYED_TABLE.positionPending) return void this.transactions.applyPosition(command);
     if (table === KEYED_TABLE.repaired && command.kind === "keyedSet") {
       if (topic === undefined) this.logMark = command.value.slice();
-      else topic.lostBytes.set(command.partition, lostBytesIn(command.value));
+      else
+        topic.lostBytes = withEntry(topic.lostBytes, command.partition, lostBytesIn(command.value));
     }
     if (topic === undefined) return undefined;
     this.packs.changed(topic.id);
     if (command.table === KEYED_TABLE.packedUpTo && command.kind === "keyedSet") {
       const { nextOffset, bytesEnd, lastMs } = decodePackedEnd(command.value);
-      topic.packedEnd[command.partition] = nextOffset;
-      topic.packedBytes[command.partition] = bytesEnd;
-      topic.packedMs[command.partition] = lastMs;
+      topic.packedEnd = withNumber(topic.packedEnd, command.partition, nextOffset);
+      topic.packedBytes = withNumber(topic.packedBytes, command.partition, bytesEnd);
+      topic.packedMs = withNumber(topic.packedMs, command.partition, lastMs);
       return topic;
     }
     if (command.table === KEYED_TABLE.compactionMarks && command.kind === "keyedSet") {
       const marks = decodeMarks(command.value);
       this.transactions.release(topic, command.partition, marks.releasedTo);
-      topic.marks.set(command.partition, marks);
+      topic.marks = withEntry(topic.marks, command.partition, marks);
       this.#compacted.add(topic);
     }
     if (command.table === KEYED_TABLE.topicEnd && command.kind === "keyedSet") {
@@ -488,11 +503,17 @@ export class TopicsState {
       return topic;
     }
     if (command.table !== KEYED_TABLE.topicConfigured) return undefined;
-    topic.settingsText = command.kind === "keyedSet" ? decodeText(command.value) : "";
-    topic.settings = parseSettings(topic.settingsText);
+    const shared = settingsOf(command.kind === "keyedSet" ? decodeText(command.value) : "");
+    topic.settingsText = shared.text;
+    topic.settings = shared.settings;
     if (topic.settings.isCompacted) this.#compacted.add(topic);
-    this.topicsChanged += 1;
+    this.#noteChange(topic.id);
     return topic;
+  }
+
+  #noteChange(topicId: number): void {
+    this.topicsChanged += 1;
+    this.changedAt[topicSlotOf(topicId)] = this.topicsChanged;
   }
 
   #setHookEvent(command: KeyedCommand): void {
@@ -520,6 +541,7 @@ export class TopicsState {
       if (added <= 0) return known;
       addPartitions(known, command.partitions);
       this.#partitionCount += added;
+      this.onResize(known.name, 0, added);
       return known;
     }
     assert(!this.#byName.has(command.name), `Topic ${command.name} must be created only once`);
@@ -527,6 +549,7 @@ export class TopicsState {
     this.#byId.set(topic.id, topic);
     this.#byName.set(topic.name, topic);
     this.#partitionCount += topic.partitions;
+    this.onResize(topic.name, 1, topic.partitions);
     this.topicIdMax = Math.max(this.topicIdMax, topic.id);
     this.touch(topic.id);
     return topic;
@@ -539,8 +562,9 @@ export class TopicsState {
     this.#byId.delete(topicId);
     this.#byName.delete(topic.name);
     this.#compacted.delete(topic);
-    this.topicsChanged += 1;
+    this.#noteChange(topicId);
     this.#partitionCount -= topic.partitions;
+    this.onResize(topic.name, -1, -topic.partitions);
     this.groups.forget(topicId);
     this.queues.forgetTopic(topicId);
     this.keyed.forgetTopic(topicId);
@@ -564,13 +588,14 @@ export class TopicsState {
     const topic = this.#byId.get(command.topicId);
     if (topic === undefined) return;
     if (command.partition === RETENTION_ALL_PARTITIONS) topic.rule = rule;
-    else topic.partitionRules.set(command.partition, rule);
+    else topic.partitionRules = withEntry(topic.partitionRules, command.partition, rule);
   }
 
   /** Drops the leader's uncommitted topic state: each partition's next offset to assign goes back to its applied end offset. */
   dropPending(): void {
     for (const topic of this.#byId.values()) {
-      topic.reservedOffset.set(topic.writtenOffset);
+      for (let at = 0; at < topic.partitions; at++)
+        topic.reservedOffset[at] = topic.writtenOffset[at] ?? 0;
       topic.isBeingDeleted = false;
       topic.refusesRecords = topic.end?.isClosed === true;
       topic.claimedIndex = 0;

@@ -32,6 +32,9 @@ export const modeNumber = (mode: WriteMode): number => WRITE_MODES.indexOf(mode)
 /**
  * A topic and its partitions; the arrays have one element per partition. In an in-memory ("rocket") topic both `startOffset` and
  * `nextOffset` are the end of the reserved offsets, because its records are only in the leader's memory and not in the log.
+ *
+ * The read-only arrays and maps stay empty in most topics, which therefore share them. `withNumber` and `withEntry` replace
+ * them at the first change, so do not keep one across a wait.
  */
 export interface Topic {
   readonly id: number;
@@ -40,29 +43,29 @@ export interface Topic {
   readonly createdMs: number;
   /** The topic's number of partitions, which never decreases. When it grows, the per-partition arrays are replaced by longer ones. */
   partitions: number;
-  startOffset: Float64Array;
+  startOffset: Readonly<Float64Array>;
   /** Per partition: the stable end. Readers get the records below it; an open transaction begins there, or nothing does. */
   nextOffset: Float64Array;
   /** Per partition: the offset after the last applied record, also of an open transaction. Not for readers. */
   writtenOffset: Float64Array;
   /** The offsets that belong to transactions, for the partitions that have some. Readers get holes for the aborted ones. */
-  readonly ranges: Map<number, Ranges>;
+  ranges: ReadonlyMap<number, Ranges>;
   /** Per partition: stored bytes of all records ever written, and of the deleted ones below the start offset. */
   bytesTotal: Float64Array;
-  bytesBelow: Float64Array;
+  bytesBelow: Readonly<Float64Array>;
   /** The part of `bytesTotal` that repairs have lost, by partition. */
-  readonly lostBytes: Map<number, number>;
+  lostBytes: ReadonlyMap<number, number>;
   /** Per partition: the records below this offset are in packs or deleted, and no disk keeps them. 0 without packs. */
-  packedEnd: Float64Array;
+  packedEnd: Readonly<Float64Array>;
   /** Per partition: stored bytes of all records ever written below `packedEnd`, and the append time of the last of them. */
-  packedBytes: Float64Array;
-  packedMs: Float64Array;
+  packedBytes: Readonly<Float64Array>;
+  packedMs: Readonly<Float64Array>;
   /** Per partition, on the leader: the next offset after all records in its log, committed or not. On other nodes equal to `writtenOffset`. */
   reservedOffset: Float64Array;
   /** The marks of the partitions that are compacted by key, or once were. */
-  readonly marks: Map<number, CompactionMarks>;
+  marks: ReadonlyMap<number, CompactionMarks>;
   rule: RetentionRule;
-  readonly partitionRules: Map<number, RetentionRule>;
+  partitionRules: ReadonlyMap<number, RetentionRule>;
   /** The JSON text of the topic's last `topicConfigured` command; empty if there was none. */
   settingsText: string;
   settings: TopicSettings;
@@ -90,6 +93,37 @@ export function quietSinceOf(topic: Topic): number | undefined {
   return isKnown ? Math.max(createdMs, writtenMs, end?.quietMs ?? 0) : undefined;
 }
 
+const NO_ENTRIES: ReadonlyMap<number, never> = new Map<number, never>();
+const ZEROS: Readonly<Float64Array>[] = [];
+
+function zerosOf(partitions: number): Readonly<Float64Array> {
+  ZEROS[partitions] ??= new Float64Array(partitions);
+  return ZEROS[partitions];
+}
+
+/** Sets a partition's number in an array of a topic. Returns the array that the topic has from now on. */
+export function withNumber(
+  numbers: Readonly<Float64Array>,
+  partition: number,
+  value: number,
+): Readonly<Float64Array> {
+  const own: Float64Array = numbers === ZEROS[numbers.length] ? numbers.slice() : numbers;
+  own[partition] = value;
+  return own;
+}
+
+/** The same for a map. Undefined removes the partition's entry. */
+export function withEntry<T>(
+  entries: ReadonlyMap<number, T>,
+  partition: number,
+  value: T | undefined,
+): ReadonlyMap<number, T> {
+  const own = entries === NO_ENTRIES ? new Map<number, T>() : (entries as Map<number, T>);
+  if (value === undefined) own.delete(partition);
+  else own.set(partition, value);
+  return own.size === 0 ? NO_ENTRIES : own;
+}
+
 /** The topic that a command creates, without records. */
 export const newTopic = (command: Extract<ControlCommand, { kind: "topicCreated" }>): Topic => ({
   id: command.topicId,
@@ -97,20 +131,20 @@ export const newTopic = (command: Extract<ControlCommand, { kind: "topicCreated"
   partitions: command.partitions,
   mode: WRITE_MODES[command.mode] ?? "sealed",
   createdMs: command.createdMs,
-  startOffset: new Float64Array(command.partitions),
+  startOffset: zerosOf(command.partitions),
   nextOffset: new Float64Array(command.partitions),
   writtenOffset: new Float64Array(command.partitions),
-  ranges: new Map(),
-  marks: new Map(),
+  ranges: NO_ENTRIES,
+  marks: NO_ENTRIES,
   bytesTotal: new Float64Array(command.partitions),
-  bytesBelow: new Float64Array(command.partitions),
-  lostBytes: new Map(),
-  packedEnd: new Float64Array(command.partitions),
-  packedBytes: new Float64Array(command.partitions),
-  packedMs: new Float64Array(command.partitions),
+  bytesBelow: zerosOf(command.partitions),
+  lostBytes: NO_ENTRIES,
+  packedEnd: zerosOf(command.partitions),
+  packedBytes: zerosOf(command.partitions),
+  packedMs: zerosOf(command.partitions),
   reservedOffset: new Float64Array(command.partitions),
   rule: NO_RULE,
-  partitionRules: new Map(),
+  partitionRules: NO_ENTRIES,
   settingsText: "",
   settings: NO_SETTINGS,
   rotation: 0,

@@ -19,7 +19,7 @@ import {
   type TransactionRange,
 } from "../../base/model/transaction-commands.ts";
 import { Ranges } from "./ranges.ts";
-import type { Topic } from "./topic.ts";
+import { type Topic, withEntry } from "./topic.ts";
 
 /** A transaction that is open, or committed and not yet forgotten. */
 export interface LoggedTransaction {
@@ -192,8 +192,7 @@ export class TransactionTable {
       this.#count(topic, partition, range, 1);
       for (const replaced of ranges.set(range)) this.#count(topic, partition, replaced, -1);
     }
-    if (ranges.size > 0) topic.ranges.set(partition, ranges);
-    else topic.ranges.delete(partition);
+    topic.ranges = withEntry(topic.ranges, partition, ranges.size > 0 ? ranges : undefined);
     if (topic.ranges.size > 0) this.#topics.add(topic);
     else this.#topics.delete(topic);
     const owner = this.#byNumber.get((range ?? old)?.number ?? 0);

@@ -2,6 +2,7 @@
 
 import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
+import { firstNames } from "../../../base/lib/collections/first-names.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { RETENTION_ALL_TOPICS } from "../../../base/model/command-codec.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
@@ -168,12 +169,12 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
     if (refusal !== undefined) return fail(refusal);
     const { prefix = "", contains = "" } = query.value;
     const part = contains.toLowerCase();
-    const names = Array.from(services.broker.topics(), ({ name }) => name).filter(
-      (name) =>
-        name.startsWith(prefix) &&
-        name.toLowerCase().includes(part) &&
-        call.grant.may("read", name),
-    );
+    const names: string[] = [];
+    for (const { name } of services.broker.topics()) {
+      const isWanted =
+        name.startsWith(prefix) && (part === "" || name.toLowerCase().includes(part));
+      if (isWanted && call.grant.may("read", name)) names.push(name);
+    }
     return listTopics(services, call.grant.scope, names, query.value);
   }),
   guarded(services, GET, async (call) => {
@@ -251,10 +252,8 @@ async function listTopics(
   matching: readonly string[],
   { after = "", limit = limits.TOPIC_LIST_MAX, brief }: InferOutput<typeof TopicListQuery>,
 ): Promise<Outcome> {
-  const topics = matching
-    .filter((name) => name > after)
-    .sort()
-    .flatMap((name) => holdTopic(services, name) ?? []);
+  const later = matching.filter((name) => name > after);
+  const topics = firstNames(later, limit).flatMap((name) => holdTopic(services, name) ?? []);
   const shown: string[] = [];
   let chars = 0;
   let examined = 0;
@@ -271,7 +270,7 @@ async function listTopics(
     shown.push(text);
     chars += text.length;
   }
-  const isTruncated = examined < topics.length;
+  const isTruncated = examined < later.length;
   const text = `{"ok":true,"topics":[${shown.join()}],"truncated":${isTruncated},"total":${matching.length}}`;
   return largeTextReply(services, scope, text);
 }

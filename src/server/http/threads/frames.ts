@@ -6,6 +6,7 @@ import type { QueueWriter } from "../../../base/lib/runtime/shared-queue.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import type { Ack, ProduceRequest } from "../../../base/model/produce.ts";
 import { packTraits, unpackTraits } from "../../../base/model/record.ts";
+import { TOPIC_SLOTS, topicSlotOf } from "../../../base/model/topic-slots.ts";
 import { ROUTE_NUMBERS } from "../stats.ts";
 
 /** The kinds of frames that an HTTP thread sends to the main thread. A frame has numeric fields and bytes. */
@@ -48,7 +49,7 @@ export const TO_HTTP = {
   broken: 5,
   /** Frame that tells an HTTP thread to disable the idle timeout of a request's connection. Field: request number. */
   keepOpen: 6,
-  /** Frame that answers a topic lookup. Fields: topic id, the `topicsState` version for which the id is valid, its `max.message.bytes`, 1 for a rocket topic. Bytes: topic name. */
+  /** Frame that answers a topic lookup. Fields: topic id, the `topicState` version for which the id is valid, its `max.message.bytes`, 1 for a rocket topic. Bytes: topic name. */
   topic: 7,
   /** Frame that acknowledges an HTTP thread's flow-control frame: the main thread has read all requests before it. Field: that frame's byte count. */
   window: 8,
@@ -217,7 +218,8 @@ const OWN_ROUTES = [
 ];
 
 /** Layout of the memory that all threads share: Int32 fields, then waiting writes and route counters, each by thread. */
-const FIELDS_BYTES = 64;
+const SLOTS_AT = 16;
+const FIELDS_BYTES = 4 * (SLOTS_AT + TOPIC_SLOTS);
 const THREAD_NUMBERS = OWN_ROUTES.length * ROUTE_NUMBERS;
 
 /** Counters and flags in shared memory. Each is written by one thread, and all others may read it at any time. */
@@ -248,13 +250,14 @@ export class SharedNumbers {
     Atomics.store(this.#fields, 0, Number(isWritable));
   }
 
-  /** A version number that changes whenever cached topic ids may have become stale. */
-  get topicsState(): number {
-    return Atomics.load(this.#fields, 1);
+  /** A version number that changes whenever what a thread has cached of a topic may have become stale. */
+  topicState(topicId: number): number {
+    return Atomics.load(this.#fields, SLOTS_AT + topicSlotOf(topicId));
   }
 
-  set topicsState(state: number) {
-    Atomics.store(this.#fields, 1, state);
+  outdateTopics(isChanged: (slot: number) => boolean): void {
+    for (let slot = 0; slot < TOPIC_SLOTS; slot++)
+      if (isChanged(slot)) Atomics.add(this.#fields, SLOTS_AT + slot, 1);
   }
 
   /** Number of writes that wait for their outcome on the HTTP threads. */

@@ -82,8 +82,10 @@ export class HttpThreads {
     this.#shared.isWritable = services.writeGate() === undefined;
     const topicsChanged = broker?.topicsChanged ?? 0;
     if (this.#topics.broker === broker && this.#topics.changed === topicsChanged) return;
+    const before = this.#topics;
     this.#topics = { broker, changed: topicsChanged };
-    this.#shared.topicsState += 1;
+    const changedAt = before.broker === broker ? broker?.topicsChangedAt : undefined;
+    this.#shared.outdateTopics((slot) => (changedAt?.[slot] ?? Infinity) > before.changed);
   }
 
   /** Adds the HTTP threads' counters of a route to those of the main thread. */

@@ -12,7 +12,7 @@ import type { SizedTopic } from "../../serving/mod.ts";
 import type { WriteBroker } from "../services.ts";
 import { type SharedNumbers, TO_LOG, writeKeyWrite, writeProduce } from "./frames.ts";
 
-/** A topic in an HTTP thread's cache, with the `topicsState` version for which the topic's id is valid. */
+/** A topic in an HTTP thread's cache, with the `topicState` version for which the topic's id is valid. */
 interface KnownTopic {
   readonly view: TopicView & SizedTopic;
   readonly state: number;
@@ -39,7 +39,8 @@ export class RemoteBroker implements WriteBroker {
 
   /** Whether the id of a topic is cached and still valid. */
   knows(name: string): boolean {
-    return this.#topics.get(name)?.state === this.#shared.topicsState;
+    const known = this.#topics.get(name);
+    return known !== undefined && known.state === this.#shared.topicState(known.view.id);
   }
 
   /** Asks the main thread for the id of a topic. The answer arrives through `learn`, or never if there is no such topic. */

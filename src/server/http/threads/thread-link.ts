@@ -358,7 +358,7 @@ export class ThreadLink implements WriteOwner {
     this.#remember(topic.id, topic.name);
     this.out.begin(TO_HTTP.topic, name.length);
     this.out.numbers[this.out.at] = topic.id;
-    this.out.numbers[this.out.at + 1] = this.#shared.topicsState;
+    this.out.numbers[this.out.at + 1] = this.#shared.topicState(topic.id);
     this.out.numbers[this.out.at + 2] = this.#services.broker.topicSettings(topic.id).batchBytesMax;
     this.out.numbers[this.out.at + 3] = Number(topic.mode === "rocket");
     this.out.bytes.set(name, this.out.from);

@@ -187,7 +187,7 @@ test("the ranges that a repair has aborted are looked at once, not in every pass
   }
   runFor(node, 1000);
   const topic = node.replica.state.byId(topicId);
-  topic.packedEnd[0] = 100;
+  topic.packedEnd = topic.packedEnd.with(0, 100);
   const ranges = topic.ranges.get(0);
   const [after, seen] = [ranges.after.bind(ranges), new Set()];
   ranges.after = (offset) => after(offset).map((range) => seen.add(range.first) && range);

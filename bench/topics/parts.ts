@@ -12,6 +12,7 @@ import { freePort, scratchDirectory, timeStart } from "../load/servers.ts";
 import { type Ask, openWire, send } from "../load/wire.ts";
 import { ayder, installedRivals, type System, startNodes } from "../rivals/systems.ts";
 import { appendTo, lanesOf, nameOf, sendAll, VALUE, writeTo } from "./fill.ts";
+import type { Holds } from "./prober.ts";
 
 export interface Settings {
   readonly binary: string;
@@ -142,18 +143,18 @@ async function writes(settings: Settings): Promise<Row[]> {
 }
 
 /** The longest wait for `/health` while something runs. */
-async function longestWaitMs(node: OwnNode, act: () => Promise<unknown>): Promise<number> {
+async function holdsIn({ port, pid }: OwnNode, act: () => Promise<unknown>): Promise<string> {
   const worker = new Worker(new URL("prober.ts", import.meta.url));
-  const ask = (message: unknown): Promise<number> =>
+  const ask = (message: unknown): Promise<Holds> =>
     new Promise((resolve) => {
       worker.onmessage = ({ data }) => resolve(data);
       worker.postMessage(message);
     });
-  await ask(`http://127.0.0.1:${node.port}/health`);
+  await ask({ port, pid });
   await act();
-  const ms = await ask("");
+  const { waitMs, busyMs } = await ask(null);
   worker.terminate();
-  return ms;
+  return `${shown(waitMs)} (${shown(busyMs)} busy)`;
 }
 
 /** Asks for the Metadata of all topics, and drops the reply. */
@@ -199,7 +200,7 @@ async function holds({ binary, scale, seconds }: Settings): Promise<Row[]> {
   };
   const rows: Row[] = [];
   for (const [name, act] of Object.entries(acts))
-    rows.push([`longest hold in ${name}, ms`, shown(await longestWaitMs(node, act)), "100"]);
+    rows.push([`longest hold in ${name}, ms`, await holdsIn(node, act), "100"]);
   return [...rows, ["peak memory, MiB", shown(mebibytesOf(node.pid, "VmHWM"))]];
 }
 

@@ -1,19 +1,25 @@
-// Asks a URL again and again, on a thread of its own, so that the work of a benchmark does not count as a wait.
-// It answers each message with the longest wait so far. The first message is the URL.
+// Asks a node for `/health` again and again, on a thread of its own, so that the work of a benchmark does not count as a wait.
+// The first message names the node. Each message is answered with the longest waits so far.
+
+import { threadMs } from "../load/proc.ts";
 
 declare const self: Worker;
 
-let longestMs = 0;
+const longest = { waitMs: 0, busyMs: 0 };
 
-self.onmessage = async ({ data: url }: MessageEvent<string>) => {
-  if (url !== "") await (await fetch(url)).text();
-  self.postMessage(longestMs);
-  while (url !== "") {
-    const startMs = performance.now();
-    await (await fetch(url)).text();
-    longestMs = Math.max(longestMs, performance.now() - startMs);
+/** The longest wait, and the most processor time that the main thread has used during one. Other programs raise only the first. */
+export type Holds = typeof longest;
+
+self.onmessage = async ({ data }: MessageEvent<{ port: number; pid: number } | null>) => {
+  const ask = async (): Promise<string> =>
+    (await fetch(`http://127.0.0.1:${data?.port}/health`)).text();
+  if (data !== null) await ask();
+  self.postMessage(longest);
+  while (data !== null) {
+    const [startMs, busyMs] = [performance.now(), threadMs(data.pid)];
+    await ask();
+    longest.waitMs = Math.max(longest.waitMs, performance.now() - startMs);
+    longest.busyMs = Math.max(longest.busyMs, threadMs(data.pid) - busyMs);
     await Bun.sleep(2);
   }
 };
-
-export {};

@@ -59,6 +59,7 @@ const PLAN: readonly Benchmark[] = [
   entry("availability", programs("cc", "etcd", "kcat"), "bench/availability.ts"),
   entry("idle", programs(), "bench/idle.ts"),
   entry("quiet-topic", programs(), "bench/quiet-topic.ts"),
+  entry("one-key", programs(), "bench/one-key.ts"),
   entry("client", programs("redis-server"), "bench/client.ts"),
   entry(
     "workers",

@@ -135,6 +135,21 @@ const quietTopic = partOf<{ rows: readonly Reading[] }>("quiet-topic", ({ settin
   ];
 });
 
+type KeyReading = Numbers<"partitions" | "ownMs" | "allMs"> & { readonly reader: string };
+
+const oneKey = partOf<{ rows: readonly KeyReading[] }>("one-key", ({ settings, rows }) => [
+  `A reader gets the 20 records of one key among ${figure(Number(settings["records"]))} of about 180 bytes, most of them in compressed files. The figures are medians of ${counted(settings["rounds"], "round")}.`,
+  table({
+    header: ["reader", "partitions", "CPU ms, the key's partition", "CPU ms, all partitions"],
+    rows: rows.map(({ reader, partitions, ownMs, allMs }) => [
+      reader,
+      figure(partitions),
+      figure(ownMs),
+      figure(allMs),
+    ]),
+  }),
+]);
+
 const largeNode = partOf<Numbers<"peakMB" | "longestHoldMs">>(
   "large-node",
   ({ settings, ...it }) => [
@@ -213,6 +228,7 @@ export const SHORT_PARTS: Readonly<Record<string, Part>> = {
   availability,
   idle,
   "quiet-topic": quietTopic,
+  "one-key": oneKey,
   "large-node": largeNode,
   client,
   workers,

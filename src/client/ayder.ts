@@ -1,5 +1,6 @@
 // The client as programs see it. Each method hands over to the file that does its work.
 
+import { type ByKeyOptions, messagesByKey } from "./by-key.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { type ConsumeOptions, Consumer, type PageHandler } from "./consumer.ts";
 import { AyderError } from "./errors.ts";
@@ -94,6 +95,15 @@ export class Ayder {
   /** Yields the records of a topic as they arrive, each once, also across a lost node. */
   tail(topic: string, options?: TailOptions): AsyncGenerator<Message, void> {
     return tail(this.cluster, topic, options);
+  }
+
+  /** Yields the records that a key has in a topic so far. The node searches the topic for them. */
+  messagesByKey(
+    topic: string,
+    key: string | Uint8Array,
+    options?: ByKeyOptions,
+  ): AsyncGenerator<Message, void> {
+    return messagesByKey(this.cluster, topic, key, options);
   }
 
   /** Runs one `select`, in which each topic is a table. */

@@ -14,6 +14,7 @@ export type {
   TaskSummary,
   TasksRetried,
 } from "./board/api.ts";
+export type { ByKeyOptions } from "./by-key.ts";
 export { type Call, type CallOptions, Cluster, type ClusterOptions } from "./cluster.ts";
 export type { BadRecord, ConsumeOptions, Consumer, PageHandler } from "./consumer.ts";
 export { AyderError, type AyderErrorCode } from "./errors.ts";

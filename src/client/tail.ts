@@ -1,6 +1,7 @@
 // Follows the records of a topic, and continues at the next record after a lost node.
 
 import type * as Wire from "../server/http/schemas/reply-types.ts";
+import { type ByKeyOptions, keyFilterOf } from "./by-key.ts";
 import type { Cluster } from "./cluster.ts";
 import { followEvents, type StreamOptions } from "./events.ts";
 import { Message, type WireMessage } from "./messages.ts";
@@ -14,6 +15,9 @@ export interface TailOptions extends StreamOptions {
    * An object: the first offset by partition; the partitions that it lacks start at their first record.
    */
   readonly from?: "latest" | "earliest" | Date | Readonly<Record<number, number>> | undefined;
+  /** Only the records of this key. If the option is present it must not be undefined, which would select everyone's. */
+  readonly key?: string | Uint8Array;
+  readonly keyPartition?: ByKeyOptions["keyPartition"];
   /** Default: all partitions. */
   readonly partition?: number | undefined;
   /** Whether it goes on after records that retention has deleted before it read them. Default: it throws with `offset_out_of_range`. */
@@ -22,6 +26,8 @@ export interface TailOptions extends StreamOptions {
 
 const checkTail = optionCheck<TailOptions>("tail", {
   from: 1,
+  key: 1,
+  keyPartition: 1,
   partition: 1,
   skipDeleted: 1,
   signal: 1,
@@ -40,6 +46,10 @@ export async function* tail(
   options: TailOptions = {},
 ): AsyncGenerator<Message, void> {
   checkTail(options);
+  const filter =
+    "key" in options || options.keyPartition
+      ? keyFilterOf(options.key, options.keyPartition)
+      : undefined;
   let id: string | undefined;
   // With many partitions only some events have an id. These are the next offsets of the records since the last one.
   const beyond = new Map<number, number>();
@@ -51,7 +61,8 @@ export async function* tail(
     const before = !position ? given : position === FROM_FIRST ? {} : offsetsIn(position);
     return offsetsText({ ...before, ...Object.fromEntries(beyond) }) + origin;
   };
-  for await (const events of followEvents(cluster, pathOf(topic, options, given), lastId, options))
+  const path = pathOf(topic, options, given) + (filter?.query ?? "");
+  for await (const events of followEvents(cluster, path, lastId, options))
     for (const event of events) {
       if (options.signal?.aborted === true) return;
       if (event.id !== undefined) {
@@ -63,7 +74,7 @@ export async function* tail(
       const wire: Pick<Wire.Base64Message, keyof WireMessage> = JSON.parse(event.data);
       const message = new Message(wire);
       if (event.id === undefined) beyond.set(message.partition, message.offset + 1);
-      yield message;
+      if (filter?.has(message) !== false) yield message;
     }
 }
 

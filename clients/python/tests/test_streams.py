@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from ayder import Ayder, AyderError, _streams
+from ayder import Ayder, AyderError, Record, _streams
 
 
 def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
@@ -21,6 +21,21 @@ def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
         with pytest.raises(AyderError, match="timed_out"):
             next(stream)
         assert list(stream) == []
+
+
+def test_a_key_selects_its_records(ayder, name):
+    for n in 0, 500, 1000:
+        ayder.produce(name, n, key="bob")
+    ayder.produce_many(name, [Record(n, key=b"\xff&") for n in range(1100)])
+
+    assert [one.json() for one in ayder.messages_by_key(name, b"\xff&")] == list(range(1100))
+    hashed = ayder.messages_by_key(name, "bob", key_partition=True)
+    assert [one.json() for one in hashed] == [0, 500, 1000]
+    followed = ayder.tail(name, start="earliest", key="bob", timeout=30)
+    assert [next(followed).json() for _ in range(3)] == [0, 500, 1000]
+    followed.close()
+    with pytest.raises(TypeError, match="key must be"):
+        ayder.tail(name, key=None)
 
 
 def test_a_tail_resumes_with_the_origin_of_its_last_id(ayder, monkeypatch):

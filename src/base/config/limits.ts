@@ -208,6 +208,11 @@ export const BROWSE_DECODED_BYTES = 4_194_304;
 export const BROWSE_DECODED_CHARS_MAX = 2_097_152;
 /** Number of records that a page of messages asks for in one turn to read. */
 export const BROWSE_STEP_RECORDS = 512;
+/** About the bytes that a read by key passes in one turn. Each turn also costs a look at every partition. */
+export const KEY_STEP_BYTES = 1_048_576;
+/** About what a page passes in search of a key. In a sorted file, a smaller part of each partition would not repay the way there. */
+export const KEY_PAGE_BYTES = 67_108_864;
+export const KEY_PAGE_RECORDS = 400_000;
 /** Bytes of the value, the key and the headers that a page shows of each message. */
 export const BROWSE_SHOWN_BYTES = 1024;
 /** Maximum number of topics of one listing. */

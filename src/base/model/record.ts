@@ -260,6 +260,15 @@ export class RecordCursor {
     return (this.flags & RECORD_IS_NULL) !== 0;
   }
 
+  /** Whether the current record has this key, which must not be empty. */
+  hasKey(key: Uint8Array): boolean {
+    const { bytes, keyStart } = this;
+    if (this.keyEnd - keyStart !== key.length) return false;
+    // Keys of one topic tend to share their beginning.
+    for (let i = key.length - 1; i >= 0; i--) if (bytes[keyStart + i] !== key[i]) return false;
+    return true;
+  }
+
   /**
    * Passes the records below an offset, so that `next` moves to the first record from that offset on. A hole that begins
    * below the offset is passed whole: `position` is always where the offset `this.offset + 1` begins.

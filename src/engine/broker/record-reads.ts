@@ -7,7 +7,7 @@ import { type AbortedOffsets, hideAborted, holeSlice } from "../../base/model/ho
 import { type RecordSlice, SLICE_OFFSETS_MAX } from "../../base/model/record.ts";
 import { type OpeningRead, partitionKey, type ReadLimits, type ReadRange } from "../log/mod.ts";
 import type { Replica } from "../replica/mod.ts";
-import { recordCountOf, releasedEndOf, storedBytesOf } from "../topics/mod.ts";
+import { choosePartition, recordCountOf, releasedEndOf, storedBytesOf } from "../topics/mod.ts";
 import type { RecordBatch, RecordSet } from "./record-batch.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 
@@ -195,6 +195,12 @@ export class RecordReads {
       return { batches, passedBytes };
     };
     return set instanceof Promise ? set.then(end) : end(set);
+  }
+
+  /** The partition that a produce with this key would choose. */
+  partitionOfKey(topicId: number, key: Uint8Array): number {
+    const topic = this.#replica.state.byId(topicId);
+    return topic ? choosePartition(key, topic.partitions, topic.settings.partitioner) : 0;
   }
 
   #begin(request: RecordRead, isCold: boolean): RecordBatch | Pending {

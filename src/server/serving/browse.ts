@@ -1,11 +1,14 @@
 // Pages through the records of several partitions in the order of their append times, in either direction, and searches them.
 // A position is an offset in each partition, so no record is missed or repeated whatever is appended or deleted between pages.
+//
+// A page reads a window of offsets of one partition at a time. A search by key passes nearly all that it reads, and the partitions
+// share the blocks of the log. So it reads a large window of every partition together, each the same share of what is left of it.
 
 import { limits } from "../../base/config/mod.ts";
 import { replyBytesOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
-import type { RecordBatch } from "../../engine/broker/mod.ts";
-import type { PinnedTopic } from "./pinned-topic.ts";
+import type { ReadLimits, RecordBatch } from "../../engine/broker/mod.ts";
+import type { PinnedRead, PinnedSet, PinnedTopic } from "./pinned-topic.ts";
 import type { ReadScheduler } from "./read-scheduler.ts";
 
 /** What a page is read from. */
@@ -17,6 +20,13 @@ export interface Source {
 /** A position between records, by partition: the records below its offset are older, the others newer. */
 export type Position = ReadonlyMap<number, number>;
 
+/** A search for the records of one key. */
+export interface KeySearch {
+  readonly key: Uint8Array;
+  /** `PinnedTopic.readSet` for the topic of the page. */
+  readSet(reads: readonly PinnedRead[], most: ReadLimits): PinnedSet | Promise<PinnedSet>;
+}
+
 /** What to read. */
 export interface Browse<T> {
   /** Where the page begins. Only the partitions that it names are read. */
@@ -25,6 +35,8 @@ export interface Browse<T> {
   readonly limit: number;
   /** Set if passing offsets without records is work too, after which a page may end. */
   readonly areHolesCostly?: boolean;
+  /** If set, `keep` sees only the records of its key. */
+  readonly search?: KeySearch | undefined;
   /** Copies what the page needs of a record, which must be small; undefined leaves the record out. */
   keep(cursor: RecordCursor, partition: number): T | undefined;
   /** Whether the page should end early, given how much it has read. It reads each partition at least once, so it always advances. */
@@ -65,6 +77,7 @@ interface PartitionScan<T> {
 
 /** The offsets `[from, to)` of a partition, while they are read. */
 interface Window<T> {
+  readonly scan: PartitionScan<T>;
   readonly from: number;
   readonly to: number;
   next: number;
@@ -83,6 +96,7 @@ export async function browse<T>(source: Source, request: Browse<T>): Promise<Bro
   const scans = [...from].map(([partition, offset]) =>
     readerClassOf(source, request, partition, offset),
   );
+  if (request.search !== undefined) spreadSpans(source, scans, isBackward);
   const items: T[] = [];
   let [records, bytes] = [0, 0];
   let scan = firstOf(scans, isBackward);
@@ -92,10 +106,17 @@ export async function browse<T>(source: Source, request: Browse<T>): Promise<Bro
       items.push(found.item);
       continue;
     }
-    if (scan.hasAdvanced && request.isSpent(records, bytes)) break;
-    const window = await advance(source, request, scan);
-    records += window.records;
-    bytes += window.bytes;
+    const isSpent = request.isSpent(records, bytes);
+    if (scan.hasAdvanced && isSpent) break;
+    const idle = (one: PartitionScan<T>): boolean =>
+      !one.isDone && one.found.length === 0 && !(isSpent && one.hasAdvanced);
+    const windows = request.search
+      ? await search(source, request, request.search, scans.filter(idle))
+      : [await advance(source, request, scan)];
+    for (const window of windows) {
+      records += window.records;
+      bytes += window.bytes;
+    }
   }
   const placeOf = ({ found, at }: PartitionScan<T>): number => {
     const next = found.at(-1);
@@ -155,70 +176,165 @@ function firstOf<T>(
   return first;
 }
 
-/** Reads the next window of a partition. The log is read only forwards, so a window before the position counts only when it is complete. */
-async function advance<T>(
-  source: Source,
-  request: Browse<T>,
-  scan: PartitionScan<T>,
-): Promise<Window<T>> {
-  const { isBackward } = request;
-  const startOf = (): number => source.topic.partition(scan.partition).startOffset;
-  const from = Math.max(startOf(), isBackward ? scan.at - scan.span : scan.at);
+/** Gives the partitions of a search the spans with which one round fills the budget of a page. */
+function spreadSpans<T>(
+  { topic }: Source,
+  scans: readonly PartitionScan<T>[],
+  isBackward: boolean,
+): void {
+  let [records, bytes] = [0, 0];
+  for (const scan of scans) {
+    const range = topic.partition(scan.partition);
+    const at = Math.max(scan.at, range.startOffset);
+    scan.span = Math.max(0, isBackward ? at - range.startOffset : scan.end - at);
+    records += scan.span;
+    bytes += (scan.span * range.bytes) / Math.max(1, scan.end - range.startOffset);
+  }
+  const rounds = Math.max(1, records / limits.KEY_PAGE_RECORDS, bytes / limits.KEY_PAGE_BYTES);
+  for (const scan of scans) scan.span = Math.max(1, Math.ceil(scan.span / rounds));
+}
+
+function windowOf<T>({ topic }: Source, scan: PartitionScan<T>, isBackward: boolean): Window<T> {
+  const { startOffset } = topic.partition(scan.partition);
+  const from = Math.max(startOffset, isBackward ? scan.at - scan.span : scan.at);
   const to = isBackward ? scan.at : Math.min(from + scan.span, scan.end);
-  const window: Window<T> = { from, to, next: from, records: 0, bytes: 0, found: [] };
-  const load = (): number =>
-    Math.max(window.records / limits.BROWSE_STEP_RECORDS, window.bytes / limits.CONSUME_STEP_BYTES);
-  do await source.reading.run(() => readStep(source, request, scan.partition, window));
-  while (isBackward && window.next < to && load() < 4);
+  return { scan, from, to, next: from, records: 0, bytes: 0, found: [] };
+}
+
+/**
+ * Moves a partition past its window. The log is read only forwards, so a window before the position counts only when it is
+ * complete. @param load The share of its budget that the read has used.
+ */
+function conclude<T>({ topic }: Source, request: Browse<T>, window: Window<T>, load: number): void {
+  const { isBackward } = request;
+  const { scan, from, to } = window;
   if (window.next < to) scan.span = Math.ceil(scan.span / (isBackward ? 4 : 2));
-  else if (load() < 0.5) scan.span *= 2;
-  if (isBackward && window.next < to) return window;
+  else if (load < 0.5) scan.span *= 2;
+  if (isBackward && window.next < to) return;
   scan.at = isBackward ? Math.min(from, to) : window.next;
   scan.reachedMs = (isBackward ? window.firstMs : window.lastMs) ?? scan.reachedMs;
   scan.found = isBackward ? window.found : window.found.reverse();
   // Empty windows are cheap and double in size, so a page crosses a hole of any length.
   scan.hasAdvanced ||= window.records > 0 || request.areHolesCostly === true;
-  scan.isDone = isBackward ? scan.at <= startOf() : scan.at >= scan.end;
+  scan.isDone = isBackward
+    ? scan.at <= topic.partition(scan.partition).startOffset
+    : scan.at >= scan.end;
+}
+
+/** Reads the next window of a partition. */
+async function advance<T>(
+  source: Source,
+  request: Browse<T>,
+  scan: PartitionScan<T>,
+): Promise<Window<T>> {
+  const window = windowOf(source, scan, request.isBackward);
+  const load = (): number =>
+    Math.max(window.records / limits.BROWSE_STEP_RECORDS, window.bytes / limits.CONSUME_STEP_BYTES);
+  do await source.reading.run(() => readStep(source, request, window));
+  while (request.isBackward && window.next < window.to && load() < 4);
+  conclude(source, request, window, load());
   return window;
 }
 
-/** Reads on in a window. Not every offset needs to have a record. */
 function readStep<T>(
-  { topic, reading }: Source,
-  { keep }: Browse<T>,
-  partition: number,
+  source: Source,
+  request: Browse<T>,
   window: Window<T>,
 ): undefined | Promise<undefined> {
+  const read = readOf(source, window, limits.BROWSE_STEP_RECORDS, limits.CONSUME_STEP_BYTES);
+  if (read === undefined) return undefined;
+  const batch = source.topic.read(read);
+  const take = (records: RecordBatch): undefined => void fill(request, window, records, Infinity);
+  return batch instanceof Promise
+    ? batch.then((records) => source.reading.count(() => take(records)))
+    : take(batch);
+}
+
+/** Reads the next windows of several partitions in the order of the log. It stops early where the key is frequent. */
+async function search<T>(
+  source: Source,
+  request: Browse<T>,
+  { readSet }: KeySearch,
+  scans: readonly PartitionScan<T>[],
+): Promise<Window<T>[]> {
+  const { KEY_STEP_BYTES, KEY_PAGE_RECORDS, KEY_PAGE_BYTES } = limits;
+  const windows = scans.map((scan) => windowOf(source, scan, request.isBackward));
+  // With one for each partition, windows of a single offset are always completed.
+  const foundMax = request.limit + scans.length;
+  let [records, bytes, found] = [0, 0, 0];
+  const load = (): number => Math.max(records / KEY_PAGE_RECORDS, bytes / KEY_PAGE_BYTES);
+  let open = windows;
+  const step = (): undefined | Promise<undefined> => {
+    const reads = open.flatMap((window) => readOf(source, window, Infinity, KEY_STEP_BYTES) ?? []);
+    open = open.filter(({ next, to }) => next < to);
+    if (reads.length === 0) return undefined;
+    const take = ({ batches }: PinnedSet): undefined => {
+      for (const [i, window] of open.entries()) {
+        const batch = batches[i];
+        if (batch instanceof Error) throw batch;
+        if (batch === undefined || found >= foundMax) continue;
+        [records, bytes] = [records - window.records, bytes - window.bytes];
+        found += fill(request, window, batch, foundMax - found);
+        [records, bytes] = [records + window.records, bytes + window.bytes];
+      }
+    };
+    const set = readSet(reads, { maxRecords: Infinity, maxBytes: KEY_STEP_BYTES });
+    return set instanceof Promise
+      ? set.then((one) => source.reading.count(() => take(one)))
+      : take(set);
+  };
+  while (open.length > 0 && found < foundMax && load() < 2) await source.reading.run(step);
+  for (const window of windows)
+    conclude(source, request, window, Math.max(load(), found / foundMax));
+  return windows;
+}
+
+/** The read that continues a window. Undefined if it has no readable offset left, and is thus complete. */
+function readOf<T>(
+  { topic }: Source,
+  window: Window<T>,
+  recordsMax: number,
+  maxBytes: number,
+): PinnedRead | undefined {
+  const { partition } = window.scan;
   const range = topic.partition(partition);
   const offset = Math.max(window.next, range.startOffset);
   const end = Math.min(window.to, range.nextOffset);
-  const take = ({ slices, startOffset }: RecordBatch): undefined => {
-    window.next = Math.max(offset, startOffset);
-    for (const slice of slices) {
-      for (cursor.open(slice); cursor.next() && cursor.offset < window.to; ) {
-        if (cursor.offset < window.next) continue;
-        const { timestampMs: timeMs } = cursor;
-        window.records += 1;
-        window.bytes += replyBytesOf(cursor);
-        window.firstMs ??= timeMs;
-        window.lastMs = timeMs;
-        const item = keep(cursor, partition);
-        if (item !== undefined) window.found.push({ offset: cursor.offset, timeMs, item });
-      }
-      window.next = Math.max(window.next, Math.min(cursor.offset + 1, window.to));
+  window.next = offset < end ? offset : Math.max(offset, window.to);
+  if (offset >= end) return undefined;
+  return { partition, offset, maxRecords: Math.min(end - offset, recordsMax), maxBytes };
+}
+
+/** Adds the result of a read to its window, up to `foundMax` kept records. Returns their number. Not every offset has a record. */
+function fill<T>(
+  { keep, search }: Browse<T>,
+  window: Window<T>,
+  { slices, startOffset }: RecordBatch,
+  foundMax: number,
+): number {
+  const { next: offset, to } = window;
+  const key = search?.key;
+  let found = 0;
+  window.next = Math.max(offset, startOffset);
+  for (const slice of slices) {
+    const { next } = window;
+    for (cursor.open(slice); cursor.next() && cursor.offset < to; ) {
+      if (cursor.offset < next) continue;
+      const { timestampMs: timeMs } = cursor;
+      window.records += 1;
+      window.bytes += replyBytesOf(cursor);
+      window.firstMs ??= timeMs;
+      window.lastMs = timeMs;
+      if (key !== undefined && !cursor.hasKey(key)) continue;
+      const item = keep(cursor, window.scan.partition);
+      if (item === undefined) continue;
+      window.found.push({ offset: cursor.offset, timeMs, item });
+      if (++found === foundMax) break;
     }
-    // A read that finds nothing means that the rest of the window has no records.
-    if (window.next === offset) window.next = Math.max(offset, window.to);
-  };
-  if (offset >= end) return take({ slices: [], ...range });
-  const maxRecords = Math.min(end - offset, limits.BROWSE_STEP_RECORDS);
-  const batch = topic.read({
-    partition,
-    offset,
-    maxRecords,
-    maxBytes: limits.CONSUME_STEP_BYTES,
-  });
-  return batch instanceof Promise
-    ? batch.then((records) => reading.count(() => take(records)))
-    : take(batch);
+    window.next = Math.max(next, Math.min(cursor.offset + 1, to));
+    if (found === foundMax) break;
+  }
+  // A read that finds nothing means that the rest of the window has no records.
+  if (window.next === offset) window.next = Math.max(offset, to);
+  return found;
 }

@@ -24,6 +24,14 @@ export interface PagePart {
   lastMs?: number | undefined;
 }
 
+/** What a page may have. */
+export interface PageBounds {
+  readonly records: number;
+  readonly bytes: number;
+  /** If set, the page passes over the records of other keys. It then has no shares, and reads in the order of the log. */
+  readonly key?: Uint8Array | undefined;
+}
+
 /** Encodes the records of a page for one protocol. */
 export interface PageVisitor<T> {
   /** The following records are of this partition. */
@@ -58,6 +66,9 @@ export class FairPage<T> {
   readonly #recordsMax: number;
   readonly #bytesMax: number;
   readonly #visitor: PageVisitor<T>;
+  readonly #key: Uint8Array | undefined;
+  /** Bytes of the records that were read for a key. */
+  #searchedBytes = 0;
   #count = 0;
   /** What the records count towards `#bytesMax`. */
   #bytes = 0;
@@ -69,7 +80,7 @@ export class FairPage<T> {
   #passedBytes = 0;
   /** Up to so many of them the shares are equal. */
   readonly #fairBytes: number;
-  #isFair = true;
+  #isFair: boolean;
   /** Partitions whose next records cannot be read, and that the page of records therefore skips. */
   readonly #stuck = new Set<PagePart>();
   readonly #cold = new ColdPartitions();
@@ -79,7 +90,7 @@ export class FairPage<T> {
     services: ServingDependencies,
     topic: PinnedTopic,
     parts: readonly PagePart[],
-    max: { readonly records: number; readonly bytes: number },
+    max: PageBounds,
     visitor: PageVisitor<T>,
   ) {
     this.#services = services;
@@ -88,6 +99,8 @@ export class FairPage<T> {
     this.#recordsMax = max.records;
     this.#bytesMax = max.bytes;
     this.#visitor = visitor;
+    this.#key = max.key;
+    this.#isFair = max.key === undefined;
     const isWide = parts.length > limits.PAGE_SHARES_MAX;
     this.#fairBytes = isWide ? limits.PAGE_FAIR_BYTES : limits.PAGE_PASSED_BYTES;
   }
@@ -163,12 +176,16 @@ export class FairPage<T> {
   /** Reads the next records of some partitions into the page. */
   #readSome(quotas: readonly Quota[]): undefined | Promise<undefined> {
     const topic = this.#topic;
+    const search = this.#key && {
+      maxRecords: Number.MAX_SAFE_INTEGER,
+      maxBytes: limits.KEY_STEP_BYTES,
+    };
     const reads = quotas.map(({ part, records, bytes }) => ({
       topic,
       partition: part.partition,
       offset: part.nextOffset,
-      maxRecords: records,
-      maxBytes: Math.min(limits.CONSUME_STEP_BYTES, bytes),
+      maxRecords: search?.maxRecords ?? records,
+      maxBytes: search?.maxBytes ?? Math.min(limits.CONSUME_STEP_BYTES, bytes),
     }));
     const take = ({ batches, passedBytes }: PinnedSet): undefined | Promise<undefined> => {
       this.#passedBytes += passedBytes;
@@ -181,7 +198,7 @@ export class FairPage<T> {
       }
       return undefined;
     };
-    const step = {
+    const step = search ?? {
       maxRecords: this.#isFair ? Infinity : this.#recordsMax - this.#count,
       maxBytes: limits.CONSUME_STEP_BYTES,
       maxPassedBytes: this.#isFair ? this.#fairBytes : Infinity,
@@ -206,7 +223,8 @@ export class FairPage<T> {
       if (!(error instanceof DamagedRecords)) throw error;
       this.#failed(part, error);
     }
-    if (!this.#visitor.hasRoom()) this.#isFull = true;
+    if (!this.#visitor.hasRoom() || this.#searchedBytes >= limits.KEY_PAGE_BYTES)
+      this.#isFull = true;
   }
 
   /** Writes a batch of records to the page. Returns true when the next record does not fit into the partition's share of the page. */
@@ -216,9 +234,12 @@ export class FairPage<T> {
     if (part.nextOffset < batch.startOffset && !part.maySkip) return false;
     part.maySkip = false;
     part.nextOffset = Math.max(part.nextOffset, batch.startOffset);
+    const key = this.#key;
     for (const slice of batch.slices) {
+      if (key !== undefined) this.#searchedBytes += slice.end - slice.start;
       cursor.open(slice).skipTo(part.nextOffset);
       while (cursor.next()) {
+        if (key !== undefined && !cursor.hasKey(key)) continue;
         const bytes = replyBytesOf(cursor);
         // Each partition's first record may exceed its share of the bytes, and the very first may exceed the total limit.
         const room = Math.min(this.#bytesMax - this.#bytes, quota.isBegun ? quota.bytes : Infinity);

@@ -110,6 +110,11 @@ export class PinnedTopic implements TopicView {
     return this.broker.records.range(this.id, partition);
   }
 
+  /** The partition to which a key hashes now. Its records can also be in others. Throws `Overtaken`. */
+  partitionOfKey(key: Uint8Array): number {
+    return this.broker.records.partitionOfKey(this.id, key);
+  }
+
   /** See `RecordReads.count`. Throws `Overtaken`. */
   recordCount(partition: number, from?: number, to?: number): number {
     return this.broker.records.count(this.id, partition, from, to);

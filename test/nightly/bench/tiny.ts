@@ -36,6 +36,7 @@ export const TINY_RUNS = {
     ["idle.ts --connections 100 --seconds 0.1 --starts 1"],
     ["quiet-topic.ts --rounds 1 --mb 1,2"],
     [`many-topics.ts ${BRIEF} --scale 0.01 --churn-seconds 2 --binary ${BINARY}`, programs("cc")],
+    ["one-key.ts --rounds 1 --records 2000 --rest-ms 0"],
     ["queries.ts --rounds 1 --records 2000"],
     ["breadth/run.ts --items 2000"],
     ["otlp.ts --batches 100 --records 1000"],

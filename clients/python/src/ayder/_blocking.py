@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from . import _jobs, _join, _keys, _queues, _schedules, _streams, _topics
+from . import _by_key, _jobs, _join, _keys, _queues, _schedules, _streams, _topics
 from ._client import Client, Core, Facade, listed
 from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
@@ -118,6 +118,7 @@ class Ayder(Client):
     """A client whose calls block. All threads may share it, and it has nothing to close."""
 
     tail = _each(_streams.tail)
+    messages_by_key = _each(_by_key.messages_by_key)
     sql = _call(_topics.sql)
     join = _each(_join.join)
     request = _call(Cluster.request)

@@ -9,8 +9,10 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
 from datetime import datetime
 from time import monotonic
+from types import EllipsisType
 from typing import TypeVar
 
+from ._by_key import KeyFilter
 from ._cluster import Call, Cluster, query_of, segment_of
 from ._errors import AyderError
 from ._records import Duration, Message, Start, seconds_of, time_ms
@@ -111,14 +113,19 @@ def tail(
     partition: int | None = None,
     timeout: Duration | None = None,
     skip_deleted: bool = False,
+    key: str | bytes | EllipsisType = ...,
+    key_partition: bool = False,
 ) -> AsyncGenerator[list[Message], None]:
     """Yields each record once as it arrives, and those of a partition in order.
 
     `start` can be the first offset by partition; other partitions then start at their first record.
     `timeout` after its start, it raises `timed_out`. If retention has deleted its next record, it
-    raises `offset_out_of_range`, or with `skip_deleted` goes on.
+    raises `offset_out_of_range`, or with `skip_deleted` goes on. `key` selects the records of one
+    key, and `key_partition` looks for them only in the partition to which it hashes.
     """
-    return within(timeout, _records(cluster, topic, start, partition, skip_deleted))
+    # A key of None is an error, because it would select everyone's records.
+    selected = None if key is ... and not key_partition else KeyFilter(key, key_partition)
+    return within(timeout, _records(cluster, topic, start, partition, skip_deleted, selected))
 
 
 async def _records(
@@ -127,6 +134,7 @@ async def _records(
     start: Start | Mapping[int, int],
     partition: int | None,
     skips_deleted: bool,
+    selected: KeyFilter | None,
 ) -> AsyncGenerator[list[Message], None]:
     known: str | None = None
     first = dict(start) if isinstance(start, Mapping) else {}
@@ -152,6 +160,7 @@ async def _records(
     else:
         query = query_of(encoding="b64", offset=-1, offsets=_offsets_text(first) or None)
     query += "&strict=0" if skips_deleted else ""
+    query += selected.query if selected else ""
     path = f"/broker/tail/{segment_of(topic)}{'' if partition is None else f'/{partition}'}{query}"
     async with aclosing(follow(cluster, path, last_id)) as arrivals:
         async for events in arrivals:
@@ -166,7 +175,7 @@ async def _records(
             # A call of the parser costs more than the record that it parses.
             messages = [Message(topic, wire) for wire in json.loads(f"[{','.join(texts)}]")]
             beyond.update((one.partition, one.offset + 1) for one in messages[with_id:])
-            yield messages
+            yield selected.keep(messages) if selected else messages
 
 
 def _offsets_text(offsets: Mapping[int, int]) -> str:

@@ -23,6 +23,7 @@ interface PageLimits {
   readonly max_bytes?: number | undefined;
   readonly encoding?: Encoding | undefined;
   readonly only?: "keys" | undefined;
+  readonly key?: Uint8Array | undefined;
 }
 
 /**
@@ -33,12 +34,13 @@ export function replyWithPage(
   services: HttpServices,
   scope: Scope,
   { topic, parts }: Fetched,
-  { limit, max_bytes: maxBytes, encoding = "text", only }: PageLimits,
+  { limit, max_bytes: maxBytes, encoding = "text", only, key }: PageLimits,
   endOf: () => string,
 ): Outcome | Promise<Outcome> {
   const max = {
     records: limit ?? limits.CONSUME_RECORDS_DEFAULT,
     bytes: maxBytes ?? limits.CONSUME_BYTES_DEFAULT,
+    key,
   };
   const json = new JsonPage(services, scope, { topic, parts }, encoding, only === "keys", endOf);
   return new FairPage(services, topic, parts, max, json).read();

@@ -20,6 +20,8 @@ export interface TailShape {
   readonly partition: number | undefined;
   readonly form: TailForm;
   readonly encoding: Encoding;
+  /** If set, the records of other keys are passed over. */
+  readonly key?: Uint8Array | undefined;
 }
 
 /** The id line of the events of one partition, in which only one number changes: the record's offset plus `ahead`. */
@@ -73,13 +75,15 @@ export class TailChunk {
    */
   append(part: number, slices: readonly RecordSlice[], endOffset: number): void {
     const offsets = this.#offsets;
-    const { form, partition = part } = this.#shape;
+    const { form, key, partition = part } = this.#shape;
     const { out } = this.#writer;
-    const id = form === "events" ? this.#idLineOf(part) : undefined;
+    // A read by key has nothing to write of most partitions.
+    let id: IdLine | undefined;
     this.#writer.partition = partition;
     for (const slice of slices) {
       cursor.open(slice).skipTo(offsets[part] as number);
       while (cursor.next()) {
+        if (key !== undefined && cursor.offset < endOffset && !cursor.hasKey(key)) continue;
         if (out.length >= this.#bytesMax) return;
         if (cursor.offset >= endOffset) {
           offsets[part] = endOffset;
@@ -87,7 +91,10 @@ export class TailChunk {
         }
         if (form === "raw") out.raw(cursor.bytes, cursor.valueStart, cursor.valueEnd);
         else if (form === "lines") this.#writer.record(cursor);
-        else this.#event(id);
+        else {
+          id ??= this.#idLineOf(part);
+          this.#event(id);
+        }
         out.byte(NEWLINE);
         offsets[part] = cursor.offset + 1;
         this.records += 1;

@@ -36,6 +36,8 @@ export interface TailRequest extends TailShape {
   readonly isStrict: boolean | undefined;
   /** Set if the same request would start elsewhere later, because it names no offset. */
   readonly isRelative: boolean;
+  /** Whether a tail of the topic looks for its key only in the partition to which that hashes. */
+  readonly isHashed?: boolean | undefined;
 }
 
 /** The topic and offsets at which a tail (streaming read) starts. */
@@ -45,6 +47,14 @@ export interface TailStart {
   /** The first offset to stream from each partition. */
   readonly offsets: readonly number[];
 }
+
+/** The limits of a read. What exceeds the piece would be read again, and records grow on their way into it. */
+const OF_ONE = { maxRecords: limits.TAIL_RECORDS_MAX, maxBytes: limits.TAIL_PIECE_BYTES };
+const OF_MANY = {
+  maxRecords: limits.TAIL_PIECE_BYTES / 256,
+  maxBytes: limits.TAIL_PIECE_BYTES / 2,
+};
+const SEARCH = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes: limits.KEY_STEP_BYTES };
 
 const EMPTY_LINE = Uint8Array.of(10);
 
@@ -86,6 +96,8 @@ export class TailSource implements StreamSource {
   #turn = 0;
   readonly #line = new WaitingLine();
   #reads = 0;
+  /** Whether the last read has found few records of the key. The next one is then large, and in the order of the log. */
+  #isSearching = false;
   readonly #cold = new ColdPartitions();
   /** Whether an offset was past the end of its partition, when the topic could last be asked. */
   #isPastEnd = false;
@@ -113,9 +125,10 @@ export class TailSource implements StreamSource {
   }
 
   get startsWithHello(): boolean {
-    const { form, isRelative } = this.#request;
+    const { form, isRelative, key } = this.#request;
     // The records before the first long id have none, so a client could not say where they are from.
-    return form === "events" && (isRelative || hasLongIds(this.#offsets));
+    // The first record of a key may be far away.
+    return form === "events" && (isRelative || key !== undefined || hasLongIds(this.#offsets));
   }
 
   /** The event id that resumes the stream where it is now. Undefined past the end, where an id would mean a deleted topic. */
@@ -145,10 +158,10 @@ export class TailSource implements StreamSource {
   }
 
   get place(): string | undefined {
-    const { name, partition, form, encoding, isStrict, hasEnd } = this.#request;
+    const { name, partition, form, encoding, isStrict, hasEnd, key, isHashed } = this.#request;
     const topic = this.#topic;
     if (hasEnd || !this.#cold.isEmpty || topic?.refusal !== undefined) return undefined;
-    return `tail ${form} ${encoding} ${isStrict} ${partition} ${this.#offsets} ${topic?.id} ${name}`;
+    return `tail ${form} ${encoding} ${isStrict} ${key?.toHex()} ${isHashed} ${partition} ${this.#offsets} ${topic?.id} ${name}`;
   }
 
   fork(): TailSource {
@@ -217,10 +230,18 @@ export class TailSource implements StreamSource {
   /** The partitions that have records to stream, in turn, as indexes in `#offsets`. `removed`: the next record of one was deleted. */
   #readable(topic: PinnedTopic): readonly number[] | "removed" {
     const { length } = this.#offsets;
+    const { key, isHashed } = this.#request;
+    const hashed = key && isHashed ? topic.partitionOfKey(key) : undefined;
     const parts: number[] = [];
     for (let i = 0; i < length; i++) {
       const part = (this.#turn + i) % length;
       const range = topic.partition(this.#partitionOf(part));
+      // The other partitions stay in the ids, which thus have one form however the key hashes.
+      if (hashed !== undefined && part !== hashed) {
+        const end = Math.min(range.nextOffset, this.#endOf(part));
+        this.#offsets[part] = Math.max(this.#offsets[part] as number, end);
+        continue;
+      }
       if (!this.#skipTo(topic, part, Math.min(range.startOffset, this.#endOf(part))))
         return "removed";
       const offset = this.#offsets[part] as number;
@@ -353,13 +374,9 @@ export class TailSource implements StreamSource {
   ): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const parts = this.#chosen(readable);
     const offsets = [...this.#offsets];
-    const { TAIL_PIECE_BYTES, TAIL_RECORDS_MAX, PAGE_SHARES_MAX } = limits;
-    // What exceeds the piece would be read again, and records grow on their way into it.
-    const most =
-      parts.length === 1
-        ? { maxRecords: TAIL_RECORDS_MAX, maxBytes: TAIL_PIECE_BYTES }
-        : { maxRecords: TAIL_PIECE_BYTES / 256, maxBytes: TAIL_PIECE_BYTES / 2 };
-    const shares = Math.min(parts.length, PAGE_SHARES_MAX);
+    const { TAIL_PIECE_BYTES, PAGE_SHARES_MAX } = limits;
+    const most = this.#isSearching ? SEARCH : parts.length === 1 ? OF_ONE : OF_MANY;
+    const shares = this.#isSearching ? 1 : Math.min(parts.length, PAGE_SHARES_MAX);
     const reads = parts.map((part) => ({
       topic,
       partition: this.#partitionOf(part),
@@ -385,6 +402,8 @@ export class TailSource implements StreamSource {
       this.#line.update(readable.filter((part) => this.#offsets[part] === offsets[part]));
       this.#chunk = chunk;
       const bytes = chunk.finish();
+      this.#isSearching =
+        this.#request.key !== undefined && (bytes?.length ?? 0) < TAIL_PIECE_BYTES / 8;
       this.#services.reading.countSent(bytes?.length ?? 0);
       return bytes;
     };
@@ -396,7 +415,8 @@ export class TailSource implements StreamSource {
 
   /** Every few reads are for the partition that has waited longest. */
   #chosen(readable: readonly number[]): readonly number[] {
-    if (readable.length === 1 || ++this.#reads % limits.PAGE_SHARES_MAX !== 0) return readable;
+    if (this.#isSearching || readable.length === 1 || ++this.#reads % limits.PAGE_SHARES_MAX !== 0)
+      return readable;
     const waiting = this.#line.next(1).filter((part) => readable.includes(part));
     return waiting.length > 0 ? waiting : readable;
   }

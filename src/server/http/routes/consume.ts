@@ -16,6 +16,7 @@ import { replyWithPage } from "../reply/record-page.ts";
 import { textReply } from "../reply/replies.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
+import { strictKeyRefusal } from "../schemas/key-filter.ts";
 import { ConsumeReply, ConsumeTopicReply } from "../schemas/replies.ts";
 import { ConsumePath, ConsumeQuery, ConsumeTopicQuery, GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
@@ -82,8 +83,12 @@ function consume(
   services: HttpServices,
   call: Call,
   path: Path,
-  query: Query,
+  asked: Query,
 ): Outcome | Promise<Outcome> {
+  const unfit = strictKeyRefusal(asked, call.request.url) ?? groupReadRefusal(asked);
+  if (unfit !== undefined) return fail(unfit);
+  // No partition of a read by key starts at the group's position.
+  const query = asked.key === undefined ? asked : { ...asked, offset: asked.offset ?? -1 };
   const since = sinceOf(services, query);
   if (!since.ok) return since;
   const { member, session_ms: sessionMs = limits.SESSION_MS_DEFAULT } = query;
@@ -118,6 +123,16 @@ function consume(
       : reply(services, call.grant.scope, path, query, fetched),
   );
 }
+
+/** A group that committed a page of one key would skip the records of all others. */
+const groupReadRefusal = ({ key, offset, offsets }: Query): Refusal | undefined =>
+  key !== undefined && (offset ?? offsets) === undefined
+    ? invalidParameter(
+        "key",
+        "set",
+        "needs offset or offsets: a group reads the records of all keys",
+      )
+    : undefined;
 
 /** Returns why a consume cannot join its group here; undefined when it can. */
 function memberRefusal(
@@ -168,7 +183,7 @@ function reply(
   const replyWith = (endOfPage: () => string): Outcome | Promise<Outcome> =>
     replyWithPage(services, scope, fetched, query, () => {
       const isTruncated = parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
-      broker.givenPages.note(topic.id, path.group, parts, isTruncated);
+      if (query.key === undefined) broker.givenPages.note(topic.id, path.group, parts, isTruncated);
       return endOfPage() + (fetched.isLast && !isTruncated ? ',"closed":true' : "");
     });
   if (path.partition !== undefined && only !== undefined) {
@@ -177,6 +192,9 @@ function reply(
       () => `,"next_offset":${only.nextOffset},"committed_offset":${committed}${warned}`,
     );
   }
+  const hashed = query.key && query.key_partition ? topic.partitionOfKey(query.key) : undefined;
+  for (const part of hashed === undefined ? [] : parts)
+    if (part.partition !== hashed) part.nextOffset = Math.max(part.nextOffset, part.endOffset);
   const before = parts.map(({ nextOffset }) => nextOffset);
   // The consume reply also lists the next offset of partitions whose start the request set, or was deleted: it cannot be derived
   // from the group's committed offsets.
@@ -188,7 +206,7 @@ function reply(
     const moved = parts.filter((part, i) => part.nextOffset !== before[i] || isAsked(part));
     const next = moved.map(({ partition, nextOffset }) => `"${partition}":${nextOffset}`);
     const commit = moved
-      .filter(({ nextOffset }) => nextOffset > 0)
+      .filter(({ nextOffset }) => nextOffset > 0 && query.key === undefined)
       .map(({ partition, nextOffset }) => `"${partition}":${nextOffset - 1}`);
     return `,"next_offsets":{${next}},"commit":{${commit}}${warned}`;
   });

@@ -2,7 +2,7 @@
 
 import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { decodeText, sameBytes } from "../../../base/lib/codecs/bytes.ts";
+import { decodeText } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { searchFor } from "../../../base/lib/text/text-search.ts";
 import { resolveTime } from "../../../base/lib/text/time-text.ts";
@@ -21,7 +21,7 @@ import {
   findReadable,
   noTopic,
   outsideStep,
-  type PinnedTopic,
+  PinnedTopic,
   type Position,
   partitionsOf,
   readGate,
@@ -32,6 +32,7 @@ import { type Candidate, decodePage, FramedParts } from "../query/decoded-page.t
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
+import { keyRefusal } from "../schemas/key-filter.ts";
 import {
   cursorText,
   MessagePath,
@@ -104,8 +105,8 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const checked = checkQuery(MessagesQuery, call.request.url);
   if (!checked.ok) return checked;
   const query = checked.value;
-  const lagging = await catchUp(services, query);
-  if (lagging !== undefined) return fail(lagging);
+  const refusal = keyRefusal(query) ?? (await catchUp(services, query));
+  if (refusal !== undefined) return fail(refusal);
   const topic = topicOf(services, call, query.partition);
   if (!topic.ok) return topic;
   const from = await startOf(topic.value, query);
@@ -159,8 +160,20 @@ async function pageOf(
       from,
       isBackward,
       limit: parts.isDecoding && (search || key) && limit > 0 ? limits.BROWSE_DECODED_MAX : limit,
+      // A framed key is known only after it is decoded.
+      search:
+        key && query.decode === undefined
+          ? {
+              key,
+              readSet: (reads, most) =>
+                PinnedTopic.readSet(
+                  reads.map((read) => ({ topic, ...read })),
+                  most,
+                ),
+            }
+          : undefined,
       keep: (cursor, partition) => {
-        const hasKey = !key || sameBytes(cursor.bytes, cursor.keyStart, cursor.keyEnd, key);
+        const hasKey = !key || cursor.hasKey(key);
         const framed = parts.of(cursor);
         if (!hasKey && framed?.key_b64 === undefined) return undefined;
         const isFound = contains(cursor);
@@ -213,7 +226,7 @@ const SUBJECT = "messages";
 /** Where a page begins. A message at the requested time or offset belongs to the page in both directions. */
 async function startOf(
   topic: PinnedTopic,
-  { order, cursor, time, offset, partition }: Query,
+  { order, cursor, time, offset, partition, key, key_partition: isHashed }: Query,
 ): Promise<Result<Position, Refusal>> {
   if ([cursor, time, offset].filter((given) => given !== undefined).length > 1)
     return fail(
@@ -233,7 +246,7 @@ async function startOf(
         "belongs to another topic, or to a deleted one",
       ),
     );
-  const partitions = partitionsOf(topic, partition);
+  const partitions = partitionsOf(topic, key && isHashed ? topic.partitionOfKey(key) : partition);
   const past = order === "oldest" ? 0 : 1;
   const timed =
     time === undefined

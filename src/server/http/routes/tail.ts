@@ -35,6 +35,7 @@ import {
 } from "../reply/tail-stream.ts";
 import type { Call, HeaderDoc, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
+import { type KeyQuery, strictKeyRefusal } from "../schemas/key-filter.ts";
 import { offsetsIn } from "../schemas/parameters.ts";
 import { PartitionPath, TailQuery, TailTopicQuery, TopicPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
@@ -105,9 +106,10 @@ interface Path {
   readonly partition: number | undefined;
 }
 
-type Query = InferOutput<typeof TailQuery> & {
-  readonly offsets?: ReadonlyMap<number, number> | undefined;
-};
+type Query = InferOutput<typeof TailQuery> &
+  KeyQuery & {
+    readonly offsets?: ReadonlyMap<number, number> | undefined;
+  };
 
 /** The offsets at which a client wants its tail (streaming read) to start. */
 interface Wanted {
@@ -130,6 +132,8 @@ async function tail(
   path: Path,
   query: Query,
 ): Promise<Outcome> {
+  const refusal = strictKeyRefusal(query, call.request.url);
+  if (refusal !== undefined) return fail(refusal);
   return retryLater(call.request, await resultOf(() => open(services, call, path, query)));
 }
 
@@ -187,6 +191,8 @@ async function open(
     hasEnd,
     encoding: encoding === "b64" ? "b64" : "text",
     isStrict: query.strict,
+    key: query.key,
+    isHashed: query.key_partition,
     isRelative: !hasEnd && query.offset === undefined && last === undefined,
   };
   const source = new TailSource(services, request, start.value);

@@ -4,9 +4,9 @@ import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { eventIdIn } from "../event-ids.ts";
 import { CONTEXT_MEANING, DecodedRecord } from "./decode.ts";
+import { keyFilter, keyPartition } from "./key-filter.ts";
 import {
   atMost,
-  bytes,
   integer,
   localByDefault,
   offsetInPath,
@@ -66,7 +66,7 @@ export const MessagesQuery = v.object({
   cursor: parsed(
     cursorIn,
     "must be the older_cursor or newer_cursor of a reply",
-    "Start here: an `older_cursor` with `order=newest`, or a `newer_cursor` with `order=oldest`. Keep `partition`, `key` and `text` as they were.",
+    "Start here: an `older_cursor` with `order=newest`, or a `newer_cursor` with `order=oldest`. Keep `partition`, `key`, `key_partition` and `text` as they were.",
     { schema: { type: "string" } },
   ),
   time: pastTimeInQuery(
@@ -74,7 +74,8 @@ export const MessagesQuery = v.object({
   ),
   offset: integer(0, 10 ** 15 - 2, "Start at this offset of each partition that is read."),
   partition: integer(0, Number.MAX_SAFE_INTEGER, "Only this partition."),
-  key: bytes(1, limits.KEY_BYTES_MAX, "Only messages with this key, URL-encoded."),
+  key: keyFilter(),
+  key_partition: keyPartition,
   text: searchWords(
     "Only messages whose value, key or header values contain this text, in any letter case, also where JSON has escaped it.",
   ),

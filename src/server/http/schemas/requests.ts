@@ -9,6 +9,7 @@ import {
   isName,
   PARTITIONERS,
 } from "../../../engine/topics/mod.ts";
+import { keyFilter, keyPartition } from "./key-filter.ts";
 import { committer, joining, memberInPath } from "./members.ts";
 import {
   anyCase,
@@ -231,6 +232,7 @@ export const ConsumeQuery = v.object({
     "First offset. 0 or negative: the first readable offset. Default: the offset after the committed offset of the group.",
   ),
   ...consumed,
+  key: keyFilter(" Needs `offset`."),
 });
 
 /** URL parameters of a consume request for all partitions. */
@@ -244,6 +246,10 @@ export const ConsumeTopicQuery = v.object({
     "0 or negative: start at the first readable record of every partition.",
   ),
   ...consumed,
+  key: keyFilter(
+    " Needs `offset` or `offsets`. Partitions that `offsets` lacks start at their first record.",
+  ),
+  key_partition: keyPartition,
   ...joining,
 });
 
@@ -251,6 +257,7 @@ const tailed = {
   existing: existingRead,
   strict: strictRead,
   ...since,
+  key: keyFilter(),
   access_token: tokenInUrl(),
   last_event_id: lastEventId(),
   encoding: word(
@@ -284,6 +291,7 @@ export const TailTopicQuery = v.object({
     "0 or negative: start at the first readable record of every partition.",
   ),
   ...tailed,
+  key_partition: keyPartition,
 });
 
 /** URL parameters of the request that lists topics. */

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { putRecord, type RecordSlice, recordSize } from "../../../../src/base/model/record.ts";
-import { browse, type Position } from "../../../../src/server/serving/browse.ts";
+import { browse, type KeySearch, type Position } from "../../../../src/server/serving/browse.ts";
 import { ReadScheduler } from "../../../../src/server/serving/read-scheduler.ts";
 import { runs } from "../../../support/seeded.ts";
 
@@ -17,13 +17,16 @@ interface Stored {
 
 const PARTITIONS = [0, 1, 2, 3];
 
-function encoded(size: number): Uint8Array {
-  const bytes = new Uint8Array(recordSize(-1, -1, size));
-  putRecord(bytes, 0, undefined, undefined, new Uint8Array(size), 0, size);
+const KEY = Uint8Array.of(1);
+
+function encoded(size: number, key = KEY): Uint8Array {
+  const bytes = new Uint8Array(recordSize(key.length, -1, size));
+  putRecord(bytes, 0, key, undefined, new Uint8Array(size), 0, size);
   return bytes;
 }
 
 const [SMALL, LARGE] = [encoded(3), encoded(600_000)];
+const OTHER = encoded(3, Uint8Array.of(2));
 
 const worlds = fc.record({
   writes: fc.array(
@@ -42,6 +45,8 @@ const worlds = fc.record({
   isSlow: fc.boolean(),
   isFiltered: fc.boolean(),
   isBackward: fc.boolean(),
+  /** Set for a search by key: one in so many partitions of a read gets a result. */
+  setShare: fc.constantFrom(undefined, 1, 2, 4),
 });
 
 type World = typeof worlds extends fc.Arbitrary<infer T> ? T : never;
@@ -62,7 +67,7 @@ function topicOf(
       offset,
       timeMs,
       isWanted: isWanted || !world.isFiltered,
-      bytes: bytes ? LARGE : SMALL,
+      bytes: bytes ? LARGE : isWanted || !world.isFiltered ? SMALL : OTHER,
     };
   });
   const partition = (at: number) => ({
@@ -90,10 +95,27 @@ function topicOf(
     return world.isSlow ? Promise.resolve(batch) : batch;
   };
   const source = { topic: { name: "t", partition, read }, reading: new ReadScheduler(() => false) };
+  const { setShare } = world;
+  const search: KeySearch | undefined =
+    setShare === undefined
+      ? undefined
+      : {
+          key: KEY,
+          readSet: async (reads) => {
+            // Retention during the read of one partition can overtake the next.
+            const batches = reads.map((one, i) =>
+              (reads.length - 1 - i) % setShare === 0 && one.offset >= (starts[one.partition] ?? 0)
+                ? read(one)
+                : undefined,
+            );
+            return { batches: await Promise.all(batches), passedBytes: 0 };
+          },
+        };
   const page = (from: Position, isBackward: boolean) =>
     browse(source, {
       from,
       isBackward,
+      search,
       limit: world.limit,
       keep: ({ offset }, at) =>
         stored.find((one) => one.isWanted && one.partition === at && one.offset === offset),

@@ -140,7 +140,7 @@ export class SegmentLog {
     this.#limits = limits;
     this.#randomSalt = options.randomSalt;
     this.#clusterId = recovered.meta.clusterId;
-    this.segments = new SegmentSet(limits.pointSpacingBytes);
+    this.segments = new SegmentSet(limits.pointSpacingBytes, recovered.isDeleted);
     this.segments.compacted = recovered.compacted;
     for (const segment of recovered.sealed) this.segments.add(segment);
     this.segments.add(recovered.active);

@@ -15,6 +15,8 @@ interface PartitionSegments {
   readonly firstOffsets: number[];
 }
 
+const SWEPT_PER_LIST = 3;
+
 interface Sums {
   readonly bytes: number;
   /** What the files occupy, the unused part of that, and what compression has saved. */
@@ -37,8 +39,17 @@ export class SegmentSet {
   /** The spacing of index points in segments that still grow. */
   readonly pointSpacingBytes: number;
 
-  constructor(pointSpacingBytes = LOG_TUNING.pointSpacingBytes) {
+  readonly #isDeleted: (key: number) => boolean;
+  /** Goes round the partitions, in search of deleted ones. */
+  #sweep = this.#partitions.keys();
+
+  /** @param isDeleted Whether a partition's topic is deleted. Its list may then go, although files still have its records. */
+  constructor(
+    pointSpacingBytes = LOG_TUNING.pointSpacingBytes,
+    isDeleted: (key: number) => boolean = () => false,
+  ) {
     this.pointSpacingBytes = pointSpacingBytes;
+    this.#isDeleted = isDeleted;
   }
 
   /** Total size of all segments and archives except the newest, and the number of archives among them. Cached, because it is read often. */
@@ -105,11 +116,21 @@ export class SegmentSet {
 
   #hold(segment: LiveSegment, key: number, firstOffset: number): void {
     const held = this.#partitions.get(key);
-    if (held === undefined)
-      this.#partitions.set(key, { segments: [segment], firstOffsets: [firstOffset] });
-    else {
+    if (held !== undefined) {
       held.segments.push(segment);
       held.firstOffsets.push(firstOffset);
+    } else if (!this.#isDeleted(key)) {
+      this.#partitions.set(key, { segments: [segment], firstOffsets: [firstOffset] });
+      this.#forgetSome();
+    }
+  }
+
+  /** Looks at more lists than are added, so topics that come and go leave only about as many lists as there are live ones. */
+  #forgetSome(): void {
+    for (let left = SWEPT_PER_LIST; left > 0; left--) {
+      const { done, value: key } = this.#sweep.next();
+      if (done === true) this.#sweep = this.#partitions.keys();
+      else if (this.#isDeleted(key)) this.#partitions.delete(key);
     }
   }
 
@@ -156,21 +177,35 @@ export class SegmentSet {
     for (const [i, old] of olds.entries())
       assert(this.#segments[at + i] === old, "Reclaimed segments must be adjacent");
     this.#segments.splice(at, olds.length, ...(archive === undefined ? [] : [archive]));
+    // The archive joins first, so that the lists of partitions with live records are not dropped and made again.
+    archive?.index.eachStart((key, firstOffset) => this.#insert(archive, key, firstOffset, olds));
     for (const old of olds)
-      for (const { key } of old.index.ranges()) {
+      old.index.eachStart((key) => {
         const held = this.#partitions.get(key);
         const place = held?.segments.indexOf(old) ?? -1;
-        if (held === undefined || place < 0) continue;
-        held.segments.splice(place, 1);
-        held.firstOffsets.splice(place, 1);
-        if (held.segments.length === 0) this.#partitions.delete(key);
-      }
-    for (const { key, firstOffset } of archive?.index.ranges() ?? [])
-      this.#insert(archive as LiveSegment, key, firstOffset);
+        if (held === undefined || place < 0) return;
+        if (held.segments.length === 1) this.#partitions.delete(key);
+        else {
+          held.segments.splice(place, 1);
+          held.firstOffsets.splice(place, 1);
+        }
+      });
   }
 
-  #insert(segment: LiveSegment, key: number, firstOffset: number): void {
+  /** Puts an archive into a partition's list, in the place of one of the files that it replaces if the list has one. */
+  #insert(
+    segment: LiveSegment,
+    key: number,
+    firstOffset: number,
+    olds: readonly LiveSegment[],
+  ): void {
     const held = this.#partitions.get(key);
+    const replaced = held?.segments.findIndex((file) => olds.includes(file)) ?? -1;
+    if (held !== undefined && replaced >= 0) {
+      held.segments[replaced] = segment;
+      held.firstOffsets[replaced] = firstOffset;
+      return;
+    }
     const place = held?.firstOffsets.findIndex((offset) => offset > firstOffset) ?? -1;
     if (held === undefined || place < 0) {
       this.#hold(segment, key, firstOffset);

@@ -426,7 +426,9 @@ export class Maintenance {
     const isUrgent = this.#bases.isMerging;
     if (isUrgent && this.#underived.length < this.#tuning.underivedMax) return;
     // Its index and its state changes take no more than what is not a record in it.
-    const records = DiskBytes.sum([...segment.index.ranges()].map(({ stored }) => stored));
+    let recordBytes = 0;
+    for (const { stored } of segment.index.ranges()) recordBytes += stored.count;
+    const records = new DiskBytes(recordBytes);
     // Deleted keys take far less, so that is worth one try.
     const isTry = this.#deadKeys.segment !== undefined && this.#unfit !== segment;
     const needs = new DiskBytes(segment.position).minus(records);

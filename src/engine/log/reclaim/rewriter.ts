@@ -218,10 +218,12 @@ export class Rewriter {
   ): Task<LiveSegment | undefined> {
     const { jobs, meta, tuning } = this.#deps;
     const sources = olds.map((old) => {
-      const live = [...old.index.ranges()].filter(
-        ({ key, nextOffset }) => floorOf(key) < nextOffset,
-      );
-      const floors = Float64Array.from(live.flatMap(({ key }) => [key, floorOf(key)]));
+      const live: number[] = [];
+      for (const { key, nextOffset } of old.index.ranges()) {
+        const floor = floorOf(key);
+        if (floor < nextOffset) live.push(key, floor);
+      }
+      const floors = new Float64Array(live);
       return { source: sourceOf(old, meta.clusterId), floors };
     });
     try {

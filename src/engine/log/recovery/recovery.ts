@@ -130,6 +130,8 @@ export interface RecoveredLog {
   readonly indexes: IndexPages;
   /** For the files that the open log rebuilds. */
   readonly report: Report;
+  /** Whether the topic of a partition is deleted by an applied entry. The owner of the state adds it. */
+  readonly isDeleted?: (key: number) => boolean;
 }
 
 /** Recovers the log in the data directory, so that the node can start. Throws `FatalError`, `FileError`. */

@@ -48,4 +48,8 @@ export class PartitionOffsets {
 
   /** Whether this node has applied the creation of a partition's topic. The topic may be deleted by now. */
   readonly knows = (key: number): boolean => Math.floor(key / PARTITIONS) <= this.#state.topicIdMax;
+
+  /** Whether this node has applied the deletion of a partition's topic. */
+  readonly isDeleted = (key: number): boolean =>
+    this.knows(key) && this.#topicOf(key) === undefined;
 }

@@ -14,6 +14,7 @@ import {
 } from "../../log/mod.ts";
 import { TopicsState, type TopicsTuning } from "../../topics/mod.ts";
 import { Applier } from "./apply.ts";
+import { PartitionOffsets } from "./partition-offsets.ts";
 
 /** The state that a node has recovered from its disk at startup. */
 export interface RecoveredState {
@@ -59,7 +60,8 @@ export function recoverState(
   assert(applier.appliedIndex === appliedIndex, "All committed entries must be applied");
   kv.foldedIndex = appliedIndex - log.replayedEntries;
   const hardState = newest(log.hardState, folded, kv.foldedIndex, applier.configured);
-  return { state, kv, log, applier, hardState };
+  const { isDeleted } = new PartitionOffsets(state);
+  return { state, kv, log: { ...log, isDeleted }, applier, hardState };
 }
 
 /**

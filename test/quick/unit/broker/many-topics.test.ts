@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { EARLIER_TOPICS_MAX, FEATURE } from "../../../../src/base/model/features.ts";
 import { topicSlotOf } from "../../../../src/base/model/topic-slots.ts";
+import { partitionKey } from "../../../../src/engine/log/mod.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const SMALL = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };
@@ -57,6 +58,23 @@ test("a deletion outdates only the slot of its topic", () => {
   const isOutdated = (id: number): boolean =>
     (broker.topicsChangedAt[topicSlotOf(id)] ?? 0) > before;
   expect([kept, gone].map(isOutdated)).toEqual([false, true]);
+});
+
+test("the log forgets the partitions of deleted topics before it reclaims their files", () => {
+  let node = SimNode.ready(simDisk());
+  const kept = node.topic("kept");
+  node.produce(kept, "stays");
+  const ids = Array.from({ length: 50 }, () => {
+    const id = node.topic("t");
+    node.produce(id, "goes");
+    node.good(node.broker.deletions.deleteTopic({ name: "t", id }));
+    return id;
+  });
+  const listed = () =>
+    ids.filter((id) => node.replica.log.segments.of(partitionKey(id, 0)).length > 0);
+  expect(listed().length).toBeLessThan(4);
+  node = node.restarted();
+  expect([listed(), node.texts(kept)]).toEqual([[], ["stays"]]);
 });
 
 test.each([2 ** 24, 2 ** 30 - 2 ** 20])("topics with ids beyond %d work", (topicId) => {

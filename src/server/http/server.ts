@@ -19,7 +19,7 @@ import type { Logger } from "../../base/lib/runtime/logger.ts";
 import { LoopTrace } from "../../base/lib/runtime/loop-trace.ts";
 import { type Every, ownTimer } from "../../base/lib/runtime/periodic.ts";
 import type { HttpWay } from "../../base/model/cluster.ts";
-import type { NodeListener, Serving, TopicTraffic } from "../serving/mod.ts";
+import type { NodeListener, Serving } from "../serving/mod.ts";
 import { accountOf, grantOf } from "./access.ts";
 import { createApp } from "./app.ts";
 import { Arrivals } from "./body/arrivals.ts";
@@ -216,7 +216,8 @@ export class HttpServer implements NodeListener {
       /** Number of requests forwarded to the leader, by outcome. */
       forwarded: services.forwarder?.counts,
       /** Returns the records and bytes that were written to and read from a topic through this node. */
-      traffic: (topicId: number): Readonly<TopicTraffic> => services.traffic.seen(topicId),
+      traffic: (topicId: number) => services.traffic.seen(topicId),
+      trafficTotal: services.traffic.total,
     };
   }
 

@@ -1,6 +1,6 @@
 // Metadata, DescribeTopicPartitions and DescribeCluster: the nodes, and the topics that a token covers. The Raft leader leads every partition.
 
-import { firstNames } from "../../base/lib/collections/first-names.ts";
+import { FirstNames } from "../../base/lib/collections/first-names.ts";
 import type { Need } from "../../base/model/rights.ts";
 import type { KafkaBrokers, TopicView } from "../../engine/broker/mod.ts";
 import { isKafkasOwn, isName } from "../../engine/topics/mod.ts";
@@ -186,8 +186,17 @@ function describer(
   };
 }
 
-const visibleTopics = ({ broker, grant }: ConnectionCall): TopicView[] =>
-  [...broker.topics()].filter((one) => isListed(one) && grant.may("any", one.name));
+/** Visits the topics that the client may see. There may be very many, so it works in steps. */
+async function visitTopics(
+  { broker, grant }: ConnectionCall,
+  visit: (topic: TopicView) => void,
+): Promise<void> {
+  const pace = new Pace();
+  for (const topic of [...broker.topics()]) {
+    if (pace.isOver(topic.partitions)) await pace.rest();
+    if (isListed(topic) && grant.may("any", topic.name)) visit(topic);
+  }
+}
 
 /** Why a client learns nothing about a name, whether or not the topic exists. */
 function nameError(call: ConnectionCall, name: string): number | undefined {
@@ -195,18 +204,13 @@ function nameError(call: ConnectionCall, name: string): number | undefined {
   return mayUse(call, "any", name) ? undefined : CODE.topicAuthorizationFailed;
 }
 
-/** There may be very many, so they are described and encoded in steps. */
 async function allTopics(
   call: ConnectionCall,
   shown: (topic: TopicView) => TopicReply,
 ): Promise<readonly TopicReply[]> {
   const { version } = call;
   const encoded = new ItemEncoder(TOPIC, { version, isFlexible: version >= FLEXIBLE_FROM });
-  const pace = new Pace();
-  for (const topic of visibleTopics(call)) {
-    if (pace.isOver(topic.partitions)) await pace.rest();
-    encoded.add(shown(topic));
-  }
+  await visitTopics(call, (topic) => encoded.add(shown(topic)));
   return encoded.list();
 }
 
@@ -318,19 +322,22 @@ export const DESCRIBE_TOPIC_PARTITIONS = api({
       return { topics: asked.map(({ name }) => ({ name, error: CODE.invalidRequest })) };
     // A node that may be behind must not say that a topic is gone.
     const missing = (await catchUp(call)) ? CODE.unknownTopicOrPartition : CODE.leaderNotAvailable;
-    const later = (isAll ? visibleTopics(call) : asked)
-      .map(({ name }) => name)
-      .filter((name) => name >= from.name);
+    let left = Math.max(1, Math.min(partitionsMax, PAGE_PARTITIONS_MAX));
+    // The cursor's own topic may have no partition left, and one more name begins the next page.
+    const chosen = new FirstNames(isAll ? left + 2 : Infinity);
+    const offer = ({ name }: { readonly name: string }): void => {
+      if (name >= from.name) chosen.add(name);
+    };
+    if (isAll) await visitTopics(call, offer);
+    else asked.forEach(offer);
+    const { names, hasMore } = chosen.page();
     const { broker } = call;
     const shown = describer(call, true, true);
     const pace = new Pace();
     const topics: TopicReply[] = [];
-    let left = Math.max(1, Math.min(partitionsMax, PAGE_PARTITIONS_MAX));
-    // The cursor's own topic may have no partition left, and one more name begins the next page.
-    const names = isAll ? firstNames(later, left + 2) : [...new Set(later)].sort();
     for (const name of names) {
       // Topics that are deleted meanwhile must not end the listing.
-      if (names.length < later.length && isAll && name === names.at(-1)) left = 0;
+      if (hasMore && name === names.at(-1)) left = 0;
       if (left === 0) return { topics, next: { name, index: 0 } };
       if (pace.isOver()) await pace.rest();
       const [error, found] = [nameError(call, name), listedTopic(broker, name)];

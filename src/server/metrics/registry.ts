@@ -188,19 +188,17 @@ function* perTopic(
   read: (traffic: Traffic) => number,
 ): Iterable<Sample> {
   let shown = 0;
-  let others = 0;
-  const { traffic } = http.probe;
+  const { traffic, trafficTotal } = http.probe;
+  // With the deleted topics, so that the sum does not fall whenever one expires.
+  let others = read(trafficTotal);
   for (const { id, name } of node().topics()) {
+    if (shown++ === topicsMax) break;
     const value = read(traffic(id));
-    if (shown < topicsMax) {
-      shown += 1;
-      yield { value, labels: { topic: name } };
-    } else {
-      others += value;
-    }
+    others -= value;
+    yield { value, labels: { topic: name } };
   }
   // The label value `*`, which stands for all other topics, is not a valid topic name, so it cannot collide with a real topic.
-  if (others > 0) yield { value: others, labels: { topic: "*" } };
+  if (shown > topicsMax && others > 0) yield { value: others, labels: { topic: "*" } };
 }
 
 const topicMetrics = (sources: MetricsSources, { topicsMax }: SeriesLimits) => [

@@ -1,18 +1,20 @@
 // Counts what is written to and read from each topic, through any listener.
 
-/** Number of records, and bytes of their values, that were written to and read from one topic since the node started. */
-export class TopicTraffic {
-  bytesIn = 0;
-  bytesOut = 0;
+/** Numbers of records, and bytes of their values, that were written and read since the node started. */
+type TrafficCounts = Record<"recordsIn" | "recordsOut" | "bytesIn" | "bytesOut", number>;
+
+/** The traffic of one topic. */
+export class TopicTraffic implements TrafficCounts {
+  #bytesIn = 0;
+  #bytesOut = 0;
   #recordsIn = 0;
   #recordsOut = 0;
   readonly #topicId: number;
-  readonly #owner: Pick<Traffic, "onRecords"> | undefined;
+  readonly #all: Traffic;
 
-  /** @param owner Hears of each change of a count of records. */
-  constructor(topicId = 0, owner?: Pick<Traffic, "onRecords">) {
+  constructor(topicId = 0, all = new Traffic()) {
     this.#topicId = topicId;
-    this.#owner = owner;
+    this.#all = all;
   }
 
   get recordsIn(): number {
@@ -20,7 +22,8 @@ export class TopicTraffic {
   }
 
   set recordsIn(count: number) {
-    if (count !== this.#recordsIn) this.#owner?.onRecords(this.#topicId);
+    if (count !== this.#recordsIn) this.#all.onRecords(this.#topicId);
+    this.#all.total.recordsIn += count - this.#recordsIn;
     this.#recordsIn = count;
   }
 
@@ -29,18 +32,44 @@ export class TopicTraffic {
   }
 
   set recordsOut(count: number) {
-    if (count !== this.#recordsOut) this.#owner?.onRecords(this.#topicId);
+    if (count !== this.#recordsOut) this.#all.onRecords(this.#topicId);
+    this.#all.total.recordsOut += count - this.#recordsOut;
     this.#recordsOut = count;
+  }
+
+  get bytesIn(): number {
+    return this.#bytesIn;
+  }
+
+  set bytesIn(count: number) {
+    this.#all.total.bytesIn += count - this.#bytesIn;
+    this.#bytesIn = count;
+  }
+
+  get bytesOut(): number {
+    return this.#bytesOut;
+  }
+
+  set bytesOut(count: number) {
+    this.#all.total.bytesOut += count - this.#bytesOut;
+    this.#bytesOut = count;
   }
 }
 
 /** The traffic counters of deleted topics are cleaned up only when at least this many topics have counters. */
 const TRAFFIC_MIN = 100;
 
-const NO_TRAFFIC: Readonly<TopicTraffic> = new TopicTraffic();
+const NO_TRAFFIC: Readonly<TrafficCounts> = {
+  recordsIn: 0,
+  recordsOut: 0,
+  bytesIn: 0,
+  bytesOut: 0,
+};
 
 /** The traffic counters of all topics. Metrics read them at each scrape. */
 export class Traffic {
+  /** Of all topics, also deleted ones. */
+  readonly total: TrafficCounts = { ...NO_TRAFFIC };
   readonly #traffic = new Map<number, TopicTraffic>();
   #trafficMax = TRAFFIC_MIN;
   /** Whether a topic exists, so that the traffic counters of deleted topics can be removed. */
@@ -59,7 +88,7 @@ export class Traffic {
   }
 
   /** The same to read only, so that a topic without traffic needs no counters. */
-  seen(topicId: number): Readonly<TopicTraffic> {
+  seen(topicId: number): Readonly<TrafficCounts> {
     return this.#traffic.get(topicId) ?? NO_TRAFFIC;
   }
 

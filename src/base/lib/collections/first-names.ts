@@ -1,20 +1,31 @@
 // Selects one page of a listing by name, without sorting all that follows it.
 
-/** A prime. */
-const STRIDE = 7919;
+/** Keeps the first names of all that are added. */
+export class FirstNames {
+  /** The last name that it keeps, once it has left one out. */
+  #bound: string | undefined;
+  #kept: string[] = [];
+  readonly #count: number;
 
-/** The first `count` of distinct names, in order. */
-export function firstNames(names: readonly string[], count: number): string[] {
-  let kept: string[] = [];
-  let bound: string | undefined;
-  // A stride that shares no factor with the length visits every name once, and spoils a descending order, which would keep them all.
-  const stride = names.length % STRIDE === 0 ? 1 : STRIDE;
-  for (let i = 0; i < names.length; i++) {
-    const name = names[(i * stride) % names.length] as string;
-    if (bound !== undefined && name > bound) continue;
-    if (kept.push(name) < 2 * count) continue;
-    kept = kept.sort().slice(0, count);
-    bound = kept.at(-1);
+  constructor(count: number) {
+    this.#count = count;
   }
-  return kept.sort().slice(0, count);
+
+  add(name: string): void {
+    if (this.#bound !== undefined && name > this.#bound) return;
+    if (this.#kept.push(name) > 2 * this.#count) this.#cut();
+  }
+
+  /** The first names in order, each once, and whether others follow them. */
+  page(): { readonly names: readonly string[]; readonly hasMore: boolean } {
+    this.#cut();
+    return { names: this.#kept, hasMore: this.#bound !== undefined };
+  }
+
+  #cut(): void {
+    this.#kept = [...new Set(this.#kept)].sort();
+    if (this.#kept.length <= this.#count) return;
+    this.#kept.length = this.#count;
+    this.#bound = this.#kept.at(-1);
+  }
 }

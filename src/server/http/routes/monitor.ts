@@ -10,6 +10,7 @@ import { jsonReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
 import { HistoryReply, OverviewReply, ProblemsReply, SharesReply } from "../schemas/monitor.ts";
 import type { HttpServices } from "../services.ts";
+import { visitAll } from "../visit-all.ts";
 
 const BUSIEST_MAX = 10;
 
@@ -104,8 +105,8 @@ export const monitorRoutes = (services: HttpServices): readonly Route[] => [
       }),
     );
   }),
-  guarded(services, OVERVIEW, ({ grant }) =>
-    succeed(jsonReply({ ok: true, ...nodesOf(services), ...topicsOf(services, grant) })),
+  guarded(services, OVERVIEW, async ({ grant }) =>
+    succeed(jsonReply({ ok: true, ...nodesOf(services), ...(await topicsOf(services, grant)) })),
   ),
   guarded(services, SHARES, ({ grant }) =>
     succeed(
@@ -153,11 +154,11 @@ function nodesOf({ liveBroker, monitor }: HttpServices) {
   return { nodes, term };
 }
 
-function topicsOf({ monitor }: HttpServices, grant: Grant) {
+async function topicsOf(services: HttpServices, grant: Grant) {
   const sums = { count: 0, bytes: 0, writes: 0, reads: 0 };
   const busiest: { topic: string; bytes: number; writes: number; reads: number }[] = [];
-  for (const one of monitor.topics()) {
-    if (!grant.may("read", one.topic)) continue;
+  await visitAll(services, services.monitor.topics(), (one) => {
+    if (!grant.may("read", one.topic)) return;
     sums.count += 1;
     sums.bytes += one.bytes;
     sums.writes += one.writes;
@@ -168,7 +169,7 @@ function topicsOf({ monitor }: HttpServices, grant: Grant) {
     );
     if (ahead + 1 < BUSIEST_MAX) busiest.splice(ahead + 1, 0, one);
     if (busiest.length > BUSIEST_MAX) busiest.pop();
-  }
+  });
   return {
     topic_count: sums.count,
     bytes: sums.bytes,

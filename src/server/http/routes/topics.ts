@@ -2,11 +2,10 @@
 
 import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { firstNames } from "../../../base/lib/collections/first-names.ts";
+import { FirstNames } from "../../../base/lib/collections/first-names.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { RETENTION_ALL_TOPICS } from "../../../base/model/command-codec.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
-import type { Scope } from "../../../base/model/scopes.ts";
 import { onlyOutcome } from "../../../engine/broker/mod.ts";
 import { EXPIRY, type SettingChanges } from "../../../engine/topics/mod.ts";
 import {
@@ -40,6 +39,7 @@ import {
   TopicSettingsBody,
 } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { visitAll } from "../visit-all.ts";
 import { timeoutOf } from "../waiters.ts";
 import { withJson } from "../with-json.ts";
 
@@ -167,15 +167,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
     if (!query.ok) return query;
     const refusal = readGate(services);
     if (refusal !== undefined) return fail(refusal);
-    const { prefix = "", contains = "" } = query.value;
-    const part = contains.toLowerCase();
-    const names: string[] = [];
-    for (const { name } of services.broker.topics()) {
-      const isWanted =
-        name.startsWith(prefix) && (part === "" || name.toLowerCase().includes(part));
-      if (isWanted && call.grant.may("read", name)) names.push(name);
-    }
-    return listTopics(services, call.grant.scope, names, query.value);
+    return listTopics(services, call, query.value);
   }),
   guarded(services, GET, async (call) => {
     const query = checkQuery(TopicQuery, call.request.url);
@@ -248,17 +240,28 @@ const changesOf = (settings: Readonly<Record<string, unknown>>): SettingChanges 
 /** Builds the topic listing one topic at a time, so that other requests can run in between. Ends early when the reply becomes large. */
 async function listTopics(
   services: HttpServices,
-  scope: Scope,
-  matching: readonly string[],
-  { after = "", limit = limits.TOPIC_LIST_MAX, brief }: InferOutput<typeof TopicListQuery>,
+  { grant }: Call,
+  query: InferOutput<typeof TopicListQuery>,
 ): Promise<Outcome> {
-  const later = matching.filter((name) => name > after);
-  const topics = firstNames(later, limit).flatMap((name) => holdTopic(services, name) ?? []);
+  const { prefix = "", contains = "", after = "", limit = limits.TOPIC_LIST_MAX, brief } = query;
+  const [part, first] = [contains.toLowerCase(), new FirstNames(limit)];
+  let total = 0;
+  await visitAll(services, services.broker.topics(), ({ name }) => {
+    const isWanted = name.startsWith(prefix) && (part === "" || name.toLowerCase().includes(part));
+    if (!isWanted || !grant.may("read", name)) return;
+    total += 1;
+    if (name > after) first.add(name);
+  });
+  // A re-sync may have begun meanwhile.
+  const refusal = readGate(services);
+  if (refusal !== undefined) return fail(refusal);
+  const { names, hasMore } = first.page();
+  const topics = names.flatMap((name) => holdTopic(services, name) ?? []);
   const shown: string[] = [];
   let chars = 0;
   let examined = 0;
   for (const topic of topics) {
-    if (shown.length === limit || chars > limits.TOPIC_LIST_CHARS_MAX) break;
+    if (chars > limits.TOPIC_LIST_CHARS_MAX) break;
     examined += 1;
     const text = await services.reading.run(() =>
       // A topic that is deleted meanwhile is left out.
@@ -270,9 +273,9 @@ async function listTopics(
     shown.push(text);
     chars += text.length;
   }
-  const isTruncated = examined < later.length;
-  const text = `{"ok":true,"topics":[${shown.join()}],"truncated":${isTruncated},"total":${matching.length}}`;
-  return largeTextReply(services, scope, text);
+  const isTruncated = hasMore || examined < topics.length;
+  const text = `{"ok":true,"topics":[${shown.join()}],"truncated":${isTruncated},"total":${total}}`;
+  return largeTextReply(services, grant.scope, text);
 }
 
 /** Describes a topic as JSON text without the closing brace, so that the caller can append fields. */

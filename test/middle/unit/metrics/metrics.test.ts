@@ -64,6 +64,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
     lostReaders: { review: () => [] },
     forwarded: { answered: 2, unreachable: 1, unknown: 0 },
     traffic: () => ({ recordsIn: 1, bytesIn: 10, recordsOut: 2, bytesOut: 20 }),
+    trafficTotal: { recordsIn: 4, bytesIn: 40, recordsOut: 8, bytesOut: 80 },
   };
   const node = Object.assign(newProbe(), changes);
   const metrics = createMetrics(

@@ -13,3 +13,15 @@ test("statistics of deleted topics are removed, and those of others are kept", (
   expect(stats.of(1)).toBe(lasting);
   expect(stats.topicCount).toBeLessThan(250);
 });
+
+test("the total has the traffic of all topics, and a look makes no counters", () => {
+  const traffic = new Traffic();
+  for (const topicId of [1, 2, 1]) {
+    traffic.of(topicId).recordsIn += 2;
+    traffic.of(topicId).bytesOut += 5;
+  }
+  expect(traffic.total).toEqual({ recordsIn: 6, recordsOut: 0, bytesIn: 0, bytesOut: 15 });
+  expect([traffic.seen(1).recordsIn, traffic.seen(3).recordsIn, traffic.topicCount]).toEqual([
+    4, 0, 2,
+  ]);
+});

@@ -330,6 +330,7 @@ const LOG: Choices<LogTuning> = {
   smallArchivesMin: [2],
   reclaimSourcesMax: [1, 2],
   reclaimAgainMs: [0, 500],
+  listsSweptPerList: [],
   rangesPerStepMax: [1, 3],
   // One read from a segment file must be large enough for the header of a disk write and the header of its first log entry.
   readPieceBytes: [500, 4000],

@@ -15,8 +15,6 @@ interface PartitionSegments {
   readonly firstOffsets: number[];
 }
 
-const SWEPT_PER_LIST = 3;
-
 interface Sums {
   readonly bytes: number;
   /** What the files occupy, the unused part of that, and what compression has saved. */
@@ -127,7 +125,7 @@ export class SegmentSet {
 
   /** Looks at more lists than are added, so topics that come and go leave only about as many lists as there are live ones. */
   #forgetSome(): void {
-    for (let left = SWEPT_PER_LIST; left > 0; left--) {
+    for (let left = LOG_TUNING.listsSweptPerList; left > 0; left--) {
       const { done, value: key } = this.#sweep.next();
       if (done === true) this.#sweep = this.#partitions.keys();
       else if (this.#isDeleted(key)) this.#partitions.delete(key);

@@ -53,6 +53,8 @@ export interface LogTuning {
   readonly sortGrowthMax: number;
   /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
+  /** For each partition that joins the log, so many others are checked for their deletion. At least 2. */
+  readonly listsSweptPerList: number;
   /** A file is compressed this many milliseconds after it got its index, or after the start. */
   readonly compressAgeMs: number;
   /** Milliseconds between two searches for a file to compress. */
@@ -162,6 +164,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   sortKeysAgeMs: 24 * 3600 * 1000,
   sortGrowthMax: 1.2,
   rangesPerStepMax: 2000,
+  listsSweptPerList: 3,
   compressAgeMs: 30_000,
   compressCheckMs: 500,
   compressBytesPerSecond: 64 << 20,

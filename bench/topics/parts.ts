@@ -9,7 +9,7 @@ import { type OwnNode, startOwnNode } from "../load/own-node.ts";
 import { megabytesOf, startCpuClock } from "../load/proc.ts";
 import { median } from "../load/report.ts";
 import { freePort, scratchDirectory, timeStart } from "../load/servers.ts";
-import { type Ask, openWire, send } from "../load/wire.ts";
+import { type Ask, openWire, type Run, send } from "../load/wire.ts";
 import { ayder, installedRivals, type System, startNodes } from "../rivals/systems.ts";
 import { appendTo, lanesOf, nameOf, sendAll, VALUE, writeTo } from "./fill.ts";
 import type { Holds } from "./prober.ts";
@@ -101,8 +101,8 @@ async function churn({ binary, scale, churnSeconds }: Settings): Promise<Row[]> 
   ];
 }
 
-/** Single writes a second, on a new node whose `count` streams have a record each. */
-async function rateOf(system: System, count: number, { seconds }: Settings): Promise<number> {
+/** Single writes on a new node whose `count` streams have a record each. */
+async function runOf(system: System, count: number, { seconds }: Settings): Promise<Run> {
   await using nodes = await startNodes(system, 1);
   const { port } = nodes;
   const headers = { "content-type": "application/octet-stream" };
@@ -112,33 +112,38 @@ async function rateOf(system: System, count: number, { seconds }: Settings): Pro
   const lanes = lanesOf("repeat", count, isOwn ? (n) => appendTo(port, n) : ofRival);
   await using wire = await openWire({ lanes, pids: nodes.pids });
   await wire.run(seconds);
-  const run = await wire.run(seconds);
-  return run.records / run.seconds;
+  return await wire.run(seconds);
 }
 
 async function writes(settings: Settings): Promise<Row[]> {
   const [own, count] = [ayder(settings.binary), Math.ceil(100_000 * settings.scale)];
   const rival = installedRivals().find(({ name }) => name === "Durable Streams");
-  const [one, many, theirs]: [number[], number[], number[]] = [[], [], []];
+  const [one, many, theirs]: [Run[], Run[], Run[]] = [[], [], []];
   let failure = "skipped";
   for (let round = 0; round < settings.rounds; round++) {
-    one.push(await rateOf(own, 1, settings));
-    many.push(await rateOf(own, count, settings));
+    one.push(await runOf(own, 1, settings));
+    many.push(await runOf(own, count, settings));
     if (rival === undefined || theirs.length < round) continue;
-    await rateOf(rival, count, settings).then(
-      (rate) => theirs.push(rate),
+    await runOf(rival, count, settings).then(
+      (run) => theirs.push(run),
       (error) => {
         failure = `failed: ${error}`;
       },
     );
   }
-  const [ofMany, hasRival] = [median(many), theirs.length > 0];
+  const rateOf = (runs: readonly Run[]): number =>
+    median(runs.map(({ records, seconds }) => records / seconds));
+  const costOf = (runs: readonly Run[]): number =>
+    median(runs.map(({ records, cpuMicroseconds }) => cpuMicroseconds / records));
+  const both = (runs: readonly Run[]): string =>
+    `${shown(rateOf(runs))} (${shown(costOf(runs))} CPU µs each)`;
+  const hasRival = theirs.length > 0;
   return [
-    ["writes a second to one topic", shown(median(one))],
-    [`the same over ${shown(count)} topics`, shown(ofMany)],
-    ["their ratio", (ofMany / median(one)).toFixed(2), "0.7"],
-    ["Durable Streams with as many streams", hasRival ? shown(median(theirs)) : failure],
-    ["Ayder ÷ Durable Streams", hasRival ? (ofMany / median(theirs)).toFixed(2) : "", "1"],
+    ["writes a second to one topic", both(one)],
+    [`the same over ${shown(count)} topics`, both(many)],
+    ["their ratio", (rateOf(many) / rateOf(one)).toFixed(2), "0.7"],
+    ["Durable Streams with as many streams", hasRival ? both(theirs) : failure],
+    ["Ayder ÷ Durable Streams", hasRival ? (rateOf(many) / rateOf(theirs)).toFixed(2) : "", "1"],
   ];
 }
 

@@ -123,7 +123,7 @@ test("a transaction closes a topic after its records, or does nothing", async ()
 
 test("closing needs the right write", async () => {
   const topic = await client.topic(1);
-  const { token } = (await client.post("/auth/token", { access: "produce", topics: [topic] })).json;
+  const { token } = (await client.post("/auth/token", { access: "produce", topics: topic })).json;
   const options = { token };
   expect((await write(topic, "", "v", options)).status).toBe(200);
 

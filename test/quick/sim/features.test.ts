@@ -65,7 +65,7 @@ const DRAWS: Record<string, number> = {
   timeArchives: cluster.sorting,
   deletionMarks: cluster.retention,
   groupStarts: cluster.groups,
-  topicEnds: cluster.retention,
+  topicEnds: cluster.ends,
   positionOrigins: listeners.live,
   lossyQueues: cluster.queues,
   packedRecordsBound: cluster.bucket,

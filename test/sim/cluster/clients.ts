@@ -382,6 +382,7 @@ export class Clients {
       compaction: world.compaction,
       schedules: world.schedules,
       hooks: world.hooks,
+      ends: world.ends,
     };
     const names = Object.keys(workloads) as (keyof typeof workloads)[];
     const name = pickByWeight(this.#prng, world.plan.features, names);
@@ -723,6 +724,7 @@ export class Clients {
         : this.#pick(["leader", "majority", "all"] as const),
       delayMs: this.queues.delay(),
     });
+    produce.closes = this.#world.ends?.drawsClosing(topic.id) === true;
     this.produces.push(produce);
     this.#send(client, produce);
   }

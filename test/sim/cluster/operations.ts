@@ -43,6 +43,8 @@ export class Produce {
   /** The event time of each record, if they have any. */
   eventMs: readonly number[] = [];
   /** Whether a simulated client still waits for the reply to this produce request. */
+  /** Whether it closes its topic. */
+  closes = false;
   isOpen = false;
   /** Outcome of the produce request. `refused`: certainly not stored. `weak`: acknowledged before it was committed. */
   fate: "open" | "stored" | "weak" | "refused" | "unknown" = "open";
@@ -135,6 +137,7 @@ export class Produce {
       ack,
       headers: headers.length === 0 ? undefined : encodeHeaders(headers),
       count: sizes.length,
+      closes: this.closes,
     };
     if (sizes.length === 1) return { ...head, body: this.value(0), ranges: undefined };
     const ranges = new Int32Array(2 * sizes.length);

@@ -24,6 +24,7 @@ import { SegmentLog } from "../../../src/engine/log/mod.ts";
 import { IdTable } from "../../../src/engine/topics/id-table.ts";
 import { BATCH_BUGS } from "./planted-batches.ts";
 import { COMPRESSION_BUGS } from "./planted-compression.ts";
+import { END_BUGS } from "./planted-ends.ts";
 import { HOOK_BUGS } from "./planted-hooks.ts";
 import { INDEX_BUGS } from "./planted-indexes.ts";
 import { LOSS_BUGS } from "./planted-losses.ts";
@@ -142,6 +143,7 @@ export const STALLS = {
   ...ORPHAN_BUGS,
   ...SCHEDULE_BUGS,
   ...HOOK_BUGS,
+  ...END_BUGS,
   ...LOSS_BUGS,
   ...COMPRESSION_BUGS,
   ...INDEX_BUGS,

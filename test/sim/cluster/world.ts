@@ -29,6 +29,7 @@ import { Clients } from "./clients.ts";
 import { isColdFault } from "./cold-reads.ts";
 import { CompactedCalls } from "./compaction.ts";
 import { CompressedFiles } from "./compressed-files.ts";
+import { Ends } from "./ends.ts";
 import { ClusterFaults } from "./faults.ts";
 import type { ClusterFeature } from "./features.ts";
 import { Hoarders } from "./hoarders.ts";
@@ -102,6 +103,7 @@ export class ClusterWorld {
   readonly backup: BackupJudge | undefined;
   readonly schedules: ScheduleCalls | undefined;
   readonly hooks: HookCalls | undefined;
+  readonly ends: Ends | undefined;
   readonly compressed: CompressedFiles | undefined;
   readonly pools: Pools | undefined;
   readonly sorts: Sorts;
@@ -184,6 +186,7 @@ export class ClusterWorld {
     if (features.schedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
     if (features.pool) this.pools = new Pools(this, prng.fork("pools"));
     if (features.hooks) this.hooks = new HookCalls(this, prng.fork("hooks"));
+    if (features.ends) this.ends = new Ends(this, prng.fork("ends"));
     if (features.zstd) this.compressed = new CompressedFiles(this, prng.fork("compressed"));
     this.sorts = new Sorts(this, prng.fork("sorts"));
     this.sets = new SetReads(this, prng.fork("sets"));
@@ -219,6 +222,7 @@ export class ClusterWorld {
         this.#event(share() >= calmShare);
       }
       this.#heal();
+      this.ends?.finish();
       this.schedules?.finish();
       this.hooks?.finish();
       this.#rest();

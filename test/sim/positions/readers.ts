@@ -16,7 +16,9 @@ export interface Partition {
 /** What the node stores. A restore brings back an earlier one, under another `log`. */
 export interface Truth {
   log: number;
-  topic: { readonly life: number; readonly partitions: Partition[] } | undefined;
+  topic:
+    | { readonly life: number; readonly partitions: Partition[]; isClosed?: boolean }
+    | undefined;
   /** Each change of a key, with no value for a deletion. */
   readonly changes: { readonly key: string; readonly value?: string }[];
   /** The next offset of the group in each partition, from its first commit on. */
@@ -43,10 +45,16 @@ abstract class Source {
   protected abstract refused(): void;
   abstract judgeEnd(): void;
 
+  /** Whether it has all that its source will ever have. */
+  protected hasEnded(): boolean {
+    return false;
+  }
+
   connect(): void {
     if (this.#body !== undefined) return;
     const headers = { accept: "text/event-stream", ...(this.id && { "last-event-id": this.id }) };
     const reply = this.#site.open({ ...this.request(), headers });
+    if (reply.status === 204) return void ok(this.hasEnded(), "A reader is stopped before the end");
     ok([200, 410].includes(reply.status), `A reader gets ${reply.status}`);
     if (reply.ok) this.#read(reply.body.getReader()).catch(this.#site.loop.fail);
     else {
@@ -81,6 +89,21 @@ export class Tail extends Source {
   isWhole = true;
   /** The topic that it reads, and its next offsets there. Undefined until it has a position in one. */
   #place: { readonly life: number; readonly next: number[] } | undefined;
+
+  /** The topic of whose end it was told. */
+  #endedLife: number | undefined;
+
+  protected hasEnded(): boolean {
+    const { topic } = this.truth();
+    const hasAll = this.#partitions().every(
+      ({ values }, at) => (this.#place?.next[at] ?? 0) === values.length,
+    );
+    return (
+      this.#endedLife !== undefined &&
+      this.#endedLife === (topic?.life ?? this.#endedLife) &&
+      hasAll
+    );
+  }
 
   protected request(): HttpRequest {
     const request = { method: "GET", query: { offset: -1 } };
@@ -119,6 +142,10 @@ export class Tail extends Source {
     if (this.#place === undefined) this.log = log;
     this.#place ??= { life: topic.life, next: topic.partitions.map(({ start }) => start) };
     ok(this.#place.life === topic.life, "A tail goes on in another topic");
+    if (name === "end" && data.reason === "closed") {
+      this.#endedLife = topic.life;
+      ok(topic.isClosed && this.hasEnded(), "A tail is told of a false end");
+    }
     if (name !== "message") return;
     const { partition, offset, value } = data;
     ok(offset === (this.#place.next[partition] ?? 0), `A tail skips to ${partition}:${offset}`);
@@ -222,6 +249,9 @@ export class Consumer {
     );
     if (isRefused) this.#page = ask({ strict: 0 });
     for (const { value } of this.#page.messages) this.#seen.add(value);
+    if (this.#page.closed !== true) return;
+    const left = topic.partitions.flatMap(({ values, start }) => values.slice(start));
+    ok(topic.isClosed && left.every((value) => this.#seen.has(value)), "A group ends too early");
   }
 
   commit(): void {

@@ -1,5 +1,5 @@
 // One seed of readers that come and go, while their node is restarted and restored, and their topic grows, loses records to
-// retention, and is deleted and created again.
+// retention, is closed, is deleted or expires, and is created again.
 
 import { hash32 } from "../../../src/base/lib/codecs/checksum.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
@@ -72,6 +72,8 @@ class World {
       commit: [3, () => this.#consumer.commit()],
       grow: [1, () => this.#grow()],
       expire: [1, () => this.#expire()],
+      close: [1, () => this.#close()],
+      end: [1, () => this.#end()],
       delete: [1, () => this.#delete()],
       backup: [1, () => this.#backups.push([site.backup(), structuredClone(this.#truth)])],
       restore: [1, () => this.#restore()],
@@ -109,7 +111,8 @@ class World {
 
   #write(): void {
     if (this.#truth.topic === undefined) this.#grow();
-    const { partitions } = this.#truth.topic;
+    const { partitions, isClosed } = this.#truth.topic;
+    if (isClosed) return;
     const produce = Array.from({ length: this.#pick(1, 2, 6) }, () => {
       const partition = this.#pick(0, partitions.length - 1, this.#prng.below(partitions.length));
       const value = `v${++this.#serial}`;
@@ -142,6 +145,24 @@ class World {
     site.until(() => topic.partitions.every(isEmpty));
     for (const partition of topic.partitions) partition.start = partition.values.length;
     site.change("/broker/retention", { topic: NAME, ttl_ms: NO_LIMIT });
+  }
+
+  #close(): void {
+    const { topic } = this.#truth;
+    if (topic === undefined || this.#prng.chance(0.5)) return;
+    topic.isClosed = true;
+    this.#site.change("/broker/txn", { close: [NAME] });
+  }
+
+  /** Lets the whole topic expire. */
+  #end(): void {
+    if (this.#truth.topic === undefined || this.#prng.chance(0.5)) return;
+    const site = this.#site;
+    const body = { settings: { "expire.after.ms": 1 } };
+    const path = "/broker/topics/:topic/settings";
+    site.call({ method: "POST", path, params: { topic: NAME }, body });
+    Object.assign(this.#truth, { topic: undefined, group: undefined });
+    site.until(() => site.node.broker.topic(NAME) === undefined);
   }
 
   #delete(): void {

@@ -31,6 +31,7 @@ const FORMAT_LIMITS = [
   "engine/broker/kv/namespaces.ts: FLOOR_BYTES",
   "engine/broker/kv/namespaces.ts: ID_MAX",
   "engine/broker/rocket/page.ts: MARK_BYTES",
+  "engine/broker/topic-changes.ts: TOPIC_ID_MAX",
   "engine/log/backup/format.ts: BACKUP_PIECE_BYTES",
   "engine/log/backup/format.ts: END_MARK_BYTES",
   "engine/log/backup/format.ts: HEAD_GAPS_MAX",
@@ -55,6 +56,7 @@ const FORMAT_LIMITS = [
   "engine/replica/peer-repair/file-transfer.ts: PIECE_BYTES",
   "engine/replica/replica.ts: READS_PER_MS",
   "engine/topics/names.ts: GROUP_NAME_BYTES_MAX",
+  "engine/topics/settings.ts: EXPIRY_MS_MAX",
   "engine/topics/settings.ts: VALUE_CHARS_MAX",
 ];
 

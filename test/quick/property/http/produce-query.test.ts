@@ -18,6 +18,8 @@ const names = fc.constantFrom(
   "timing",
   "expected_offset",
   "ack",
+  "existing",
+  "close",
   "unknown",
   "part%69tion",
   "keys",
@@ -73,6 +75,8 @@ test("the fast parser and the schema return the same for every query", () => {
       if (!checked.ok || refusal !== undefined) return;
       const said = checked.value;
       expect({ ...lean, warnings: undefined }).toEqual({
+        isExisting: said.existing ?? false,
+        closes: said.close ?? false,
         warnings: undefined,
         partition: said.partition ?? -1,
         key: said.key,

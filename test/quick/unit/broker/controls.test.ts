@@ -466,9 +466,9 @@ describe("the limit", () => {
     const answers = await Promise.all(asked);
 
     const refused = answers.filter((answer) => !answer.ok);
-    // The broker runs one administrative request and queues a thousand more. It refuses the rest.
-    expect(refused.length).toBe(199);
-    expect(answers.slice(0, 1001).every((answer) => answer.ok)).toBe(true);
+    // The broker takes a thousand administrative requests, and refuses the rest.
+    expect(refused.length).toBe(200);
+    expect(answers.slice(0, 1000).every((answer) => answer.ok)).toBe(true);
     expect(node.replica.state.topicCount).toBe(3);
   });
 });

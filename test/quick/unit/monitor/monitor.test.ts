@@ -67,7 +67,8 @@ test("rates follow the records, and return to 0", () => {
   expect(monitor.ratesOf(id)).toEqual({ writes: 20, reads: 7 });
   expect(monitor.history.series("writes").at(-1)).toBe(20);
   expect(monitor.history.series("medianMs").at(-1)).toBeGreaterThan(0);
-  expect(node.replica.writes.latencyMs.count).toBe(500 + 29 * 20);
+  // The creation of the topic counts as a write.
+  expect(node.replica.writes.latencyMs.count).toBe(1 + 500 + 29 * 20);
   pass(30);
   expect(monitor.ratesOf(id)).toEqual({ writes: 0, reads: 0 });
   expect(monitor.history.series("medianMs").at(-1)).toBeUndefined();

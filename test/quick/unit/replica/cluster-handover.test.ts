@@ -174,10 +174,10 @@ test("a leader whose disk does not respond hands over leadership, even with entr
   stuck.disk.isStalled = true;
   const waiter = stuck.send(topic, "x");
   cluster.until(() => !stuck.replica.log.isIdle);
-  // The creation of a topic gets its own log entry. The leader appends that entry, but does not send it to the followers before
+  // The creation of several topics gets its own log entry. The leader appends that entry, but does not send it to the followers before
   // the disk write has begun.
   const request = { name: "u", partitions: 1, mode: "sealed" as const, ttlMs: 0, maxBytes: 0 };
-  const answer = stuck.broker.createTopic(request);
+  const answer = stuck.broker.topicChanges.create([request, { ...request, name: "v" }]);
   cluster.until(() => cluster.live().some((node) => node !== stuck && node.replica.isLeading));
   cluster.produce(topic, "y");
 
@@ -259,13 +259,9 @@ test("a former leader answers all its writes while its disk still hangs", () => 
   cluster.pass(100);
   const unsent = leader.send(topic, "unsent");
   // It closes the entry before it, which so gets an index.
-  const created = leader.broker.createTopic({
-    name: "u",
-    partitions: 1,
-    mode: "sealed",
-    ttlMs: 0,
-    maxBytes: 0,
-  });
+  const created = leader.broker.topicChanges.create(
+    ["u", "v"].map((name) => ({ name, partitions: 1 })),
+  );
   cluster.pass(2500);
   expect(leader.isAnswered(unsent)).toBe(true);
   expect([leader.refused(unsent).code, cluster.refusal(created)]).toEqual([

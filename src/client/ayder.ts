@@ -15,6 +15,7 @@ import { QueueSet, type WorkTopics } from "./queue-set.ts";
 import { Queues } from "./queues.ts";
 import { Schedules } from "./schedules.ts";
 import { type SqlOptions, type SqlResult, sql } from "./sql.ts";
+import { Streams } from "./streams.ts";
 import { type TailOptions, tail } from "./tail.ts";
 import { Tasks, type TasksOptions } from "./tasks/tasks.ts";
 import { Tokens } from "./tokens.ts";
@@ -54,6 +55,7 @@ export class Ayder {
   /** Calls any route of the HTTP API, with the client's failover and deadlines. */
   readonly cluster: Cluster;
   readonly topics: Topics;
+  readonly streams: Streams;
   readonly keys: Keys;
   readonly groups: Groups;
   readonly queues: Queues;
@@ -67,6 +69,7 @@ export class Ayder {
     checkClient(options);
     this.cluster = new Cluster(options);
     this.topics = new Topics(this.cluster);
+    this.streams = new Streams(this.cluster);
     this.keys = new Keys(this.cluster);
     this.groups = new Groups(this.cluster);
     this.queues = new Queues(this.cluster);
@@ -92,7 +95,7 @@ export class Ayder {
     return this.#producer.backlog.flush();
   }
 
-  /** Yields the records of a topic as they arrive, each once, also across a lost node. */
+  /** Yields the records of a topic as they arrive, each once, also across a lost node, until the topic is closed. */
   tail(topic: string, options?: TailOptions): AsyncGenerator<Message, void> {
     return tail(this.cluster, topic, options);
   }

@@ -88,6 +88,7 @@ export interface Call extends CallOptions {
 
 /** A reply whose body arrives in pieces. Reading fails with `unreachable` when the node is lost. */
 export interface OpenReply {
+  readonly status: number;
   readonly headers: Headers;
   /** Leaving the loop closes the connection. */
   readonly pieces: AsyncGenerator<Uint8Array, void>;
@@ -206,6 +207,7 @@ export class Cluster {
   /** Makes a call whose deadline ends when the reply begins. */
   open(call: Call): Promise<OpenReply> {
     return this.#repeat(call, (reply, attempt) => ({
+      status: reply.status,
       headers: reply.headers,
       pieces: this.#piecesOf(reply, attempt, call),
       turnAway: (error) => void this.#turnAway(attempt.node, error, 0),

@@ -87,7 +87,7 @@ const ALL_PARTITIONS = Array.from({ length: 256 }, (_, partition) => partition);
 
 /** A running consumer. */
 export class Consumer {
-  /** Resolves when the consumer has stopped. Rejects when it cannot go on, as with a token that is not valid. */
+  /** Resolves when the consumer has stopped, as it does at the end of a closed topic. Rejects when it cannot go on, as with a token that is not valid. */
   readonly done: Promise<void>;
   readonly #member: Member;
   readonly #tracing: Tracing | undefined;
@@ -189,6 +189,7 @@ export class Consumer {
         const failures = this.#failures;
         const page = await this.#fetch();
         if (page !== undefined) await this.#take(page);
+        if (page?.closed === true && page.messages.length === 0) return;
         if (this.#failures > failures) await pause(backoffMs(this.#failures), signal);
       }
     } finally {

@@ -7,6 +7,7 @@ import type { ErrorCode } from "../base/model/errors.ts";
  * `bad_reply`: something answered that is not a node, such as a proxy. `handler_timeout`, `stopped`, `cancelled`: a
  * handler was aborted.
  * `task_failed`, `result_unavailable`, `timed_out`: a task has no result.
+ * `stream_failed`: the writer of a stream has failed, so its chunks are only a part.
  * `webhook_failed`, `address_refused`: `deliver` got no 2xx, or did not connect to an address that is not public.
  */
 export type AyderErrorCode =
@@ -19,6 +20,7 @@ export type AyderErrorCode =
   | "task_failed"
   | "result_unavailable"
   | "timed_out"
+  | "stream_failed"
   | "webhook_failed"
   | "address_refused";
 

@@ -23,7 +23,7 @@ export interface StreamEvent {
 const REOPEN_MS = 100;
 
 /**
- * Yields the events that arrive together, until the signal is aborted.
+ * Yields the events that arrive together, until the signal is aborted or the topic is closed.
  * @param lastId Returns the `Last-Event-ID` for the next connection.
  */
 export async function* followEvents(
@@ -47,7 +47,7 @@ export async function* followEvents(
         attemptsMax: wasOpen ? undefined : attemptsMax,
       });
       [wasOpen, isOpen] = [true, true];
-      yield* eventsOf(reply);
+      if ((yield* eventsOf(reply)) === "closed" || reply.status === 204) return;
     } catch (error) {
       if (isOver()) return;
       if (!(wasOpen && error instanceof AyderError && error.isPassing)) throw error;
@@ -57,7 +57,10 @@ export async function* followEvents(
   }
 }
 
-async function* eventsOf({ pieces, turnAway }: OpenReply): AsyncGenerator<StreamEvent[], void> {
+async function* eventsOf({
+  pieces,
+  turnAway,
+}: OpenReply): AsyncGenerator<StreamEvent[], "closed" | undefined> {
   const decoder = new TextDecoder();
   let opening: StreamEvent[] = [{ name: "open" }];
   let rest = "";
@@ -69,12 +72,14 @@ async function* eventsOf({ pieces, turnAway }: OpenReply): AsyncGenerator<Stream
     yield events;
     // After any other end, the next request continues or gets the error.
     const end = events.find(({ name }) => name === "end")?.data;
+    if (end?.includes('"closed"')) return "closed";
     if (end?.includes("not_ready")) turnAway(new AyderError("not_ready", "The node is not ready"));
     if (end?.includes("records_damaged"))
       throw new AyderError("records_damaged", "The next record of the stream is damaged");
     if (end?.includes("records_missing"))
       throw new AyderError("records_missing", "The next record is missing from the bucket");
   }
+  return undefined;
 }
 
 function eventOf(block: string): StreamEvent {

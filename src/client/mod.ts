@@ -51,6 +51,7 @@ export type {
 } from "./queues.ts";
 export type { Schedule, ScheduleListOptions, Schedules } from "./schedules.ts";
 export type { SqlOptions, SqlResult } from "./sql.ts";
+export type { Chunk, StreamCreateOptions, StreamReadOptions, Streams } from "./streams.ts";
 export type { TailOptions } from "./tail.ts";
 export type { Death, TaskHandler, TaskJob, TaskOptions } from "./tasks/definition.ts";
 export type { TaskHandle, TaskState } from "./tasks/handle.ts";

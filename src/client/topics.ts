@@ -15,6 +15,8 @@ export interface TopicOptions extends CallOptions {
   readonly ttlMs?: number | undefined;
   /** The oldest records of a larger partition are deleted. */
   readonly maxBytes?: number | undefined;
+  /** The whole topic is deleted after this time without a write. Default: never. */
+  readonly expireAfterMs?: number | undefined;
   /** The hash by which a key chooses its partition. Default: `murmur2`. */
   readonly partitioner?: "xxhash32" | "murmur2" | "crc32" | undefined;
   /** Settings under Kafka's names, such as `cleanup.policy`. */
@@ -25,6 +27,10 @@ export interface TopicOptions extends CallOptions {
 export interface Topic {
   readonly name: string;
   readonly mode: "sealed" | "rocket";
+  /** Set if it takes no more records. */
+  readonly isClosed?: true;
+  /** The earliest time of its expiry, if it has one. */
+  readonly expiresAt?: Date;
   /** By partition: its first readable offset, the offset of its next record, and its size. */
   readonly partitions: readonly {
     readonly startOffset: number;
@@ -38,6 +44,7 @@ const checkTopic = optionCheck<TopicOptions>("topics.create", {
   mode: 1,
   ttlMs: 1,
   maxBytes: 1,
+  expireAfterMs: 1,
   partitioner: 1,
   settings: 1,
   signal: 1,
@@ -58,13 +65,22 @@ export class Topics {
     given: TopicOptions = {},
   ): Promise<{ readonly partitions: number; readonly differs: readonly string[] }> {
     checkTopic(given);
-    const { partitions, mode, ttlMs, maxBytes, partitioner, settings, ...options } = given;
+    const { partitions, mode, ttlMs, maxBytes, expireAfterMs, partitioner, settings, ...options } =
+      given;
     const hasRetention = ttlMs !== undefined || maxBytes !== undefined;
     const retention = hasRetention ? { ttl_ms: ttlMs, max_bytes: maxBytes } : undefined;
     const reply = await this.#cluster.heeding<Wire.TopicCreated>({
       ...options,
       path: "/broker/topics",
-      body: JSON.stringify({ name, partitions, mode, retention, partitioner, settings }),
+      body: JSON.stringify({
+        name,
+        partitions,
+        mode,
+        retention,
+        expire_after_ms: expireAfterMs,
+        partitioner,
+        settings,
+      }),
       isRepeatable: true,
     });
     return { partitions: reply.partitions, differs: reply.differs ?? [] };
@@ -91,6 +107,13 @@ export class Topics {
     } while (after !== undefined);
   }
 
+  /** Closes a topic for good: it takes no more records, and its readers end after the last one. */
+  async close(name: string, options?: CallOptions): Promise<void> {
+    checkCall(options);
+    const path = `/broker/topics/${segmentOf(name)}/close`;
+    await this.#cluster.text({ ...options, method: "POST", path, isRepeatable: true });
+  }
+
   /** Deletes a topic with its records. The request is not repeated, because it could hit a new topic of that name. */
   async delete(name: string, options?: CallOptions): Promise<void> {
     checkCall(options);
@@ -99,9 +122,17 @@ export class Topics {
   }
 }
 
-const topicOf = ({ topic: name, mode, partition_details: details }: Wire.Topic): Topic => ({
+const topicOf = ({
+  topic: name,
+  mode,
+  partition_details: details,
+  closed,
+  expires_ms: expiresMs,
+}: Wire.Topic): Topic => ({
   name,
   mode,
+  ...(closed && { isClosed: true }),
+  ...(expiresMs !== undefined && { expiresAt: new Date(expiresMs) }),
   partitions: details.map(({ start_offset: startOffset, next_offset: nextOffset, bytes }) => ({
     startOffset,
     nextOffset,

@@ -171,6 +171,7 @@ export class Transaction {
   /** By `[topic, name]` in JSON. A schedule is in at most one of the two. */
   readonly #schedule = new Map<string, object>();
   readonly #unschedule = new Map<string, object>();
+  readonly #close = new Set<string>();
   readonly #stamp: Stamp | undefined;
 
   constructor(stamp?: Stamp) {
@@ -179,7 +180,7 @@ export class Transaction {
 
   /** The reverse of `toJSON`, for an empty transaction. */
   static fill(txn: Transaction, body: object): void {
-    const { expect, produce, commit, settle, kv, schedule, unschedule } = body as Partial<
+    const { expect, produce, commit, settle, kv, schedule, unschedule, close } = body as Partial<
       Record<string, never[]>
     >;
     for (const one of expect ?? []) txn.#expect.push(one);
@@ -187,6 +188,7 @@ export class Transaction {
     for (const one of commit ?? []) txn.#commit.push(one);
     for (const one of settle ?? []) txn.#settle.push(one);
     for (const one of kv ?? []) txn.#keys.set(one["key"], one);
+    for (const topic of close ?? []) txn.#close.add(topic);
     const idOf = ({ topic, name }: never): string => JSON.stringify([topic, name]);
     for (const one of schedule ?? []) txn.#schedule.set(idOf(one), one);
     for (const one of unschedule ?? []) txn.#unschedule.set(idOf(one), one);
@@ -278,9 +280,15 @@ export class Transaction {
     return this;
   }
 
+  /** Closes a topic, after the records that this transaction gives it. */
+  close(topic: string): this {
+    this.#close.add(topic);
+    return this;
+  }
+
   /** Whether the transaction would change nothing. */
   get isEmpty(): boolean {
-    const named = this.#keys.size + this.#schedule.size + this.#unschedule.size;
+    const named = this.#keys.size + this.#schedule.size + this.#unschedule.size + this.#close.size;
     return this.#produce.length + this.#commit.length + this.#settle.length + named === 0;
   }
 
@@ -310,6 +318,7 @@ export class Transaction {
       kv: [...this.#keys.values()],
       ...(this.#schedule.size > 0 && { schedule: [...this.#schedule.values()] }),
       ...(this.#unschedule.size > 0 && { unschedule: [...this.#unschedule.values()] }),
+      ...(this.#close.size > 0 && { close: [...this.#close] }),
     };
   }
 }

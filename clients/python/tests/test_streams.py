@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from ayder import Ayder, AyderError, Record, _streams
+from ayder import AsyncAyder, Ayder, AyderError, Record, _streams
 
 
 def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
@@ -129,3 +129,61 @@ def test_readers_stop_at_lost_records_unless_they_skip_them(ayder, name, until):
     assert first(skip_deleted=True).offset == 3
     with ayder.consume(name, "g", note, skip_deleted=True):
         assert until(lambda: seen) == [3]
+
+
+def test_a_stream_is_read_in_order_until_it_is_closed(ayder, name):
+    chunks = [b"\n\xff", b"", b"x" * 600_000, *(b"%d" % i for i in range(500))]
+    with ayder.streams.create(name, expire_after=3600) as stream:
+        live = ayder.streams.read(name, timeout=60)
+        for chunk in chunks:
+            stream.write(chunk)
+
+    read = list(live)
+
+    assert [chunk.bytes for chunk in read] == chunks
+    assert [chunk.text() for chunk in ayder.streams.read(name, start=read[-2].id)] == ["499"]
+    assert [chunk.offset for chunk in ayder.streams.read(name, start=502)] == [502]
+    assert list(ayder.streams.read(name, start="0:503", timeout=60)) == []
+    topic = ayder.topics.get(name)
+    assert (topic.is_closed, topic.expires_at > read[-1].timestamp) == (True, True)
+
+
+def test_a_stream_whose_source_fails_is_closed_and_says_so(node, name):
+    async def run():
+        client = AsyncAyder(node.url)
+        with pytest.raises(KeyError):
+            async with await client.streams.create(name) as stream:
+                await stream.write("half")
+                raise KeyError
+        chunks = client.streams.read(name)
+        assert (await anext(chunks)).text() == "half"
+        with pytest.raises(AyderError, match="stream_failed"):
+            await anext(chunks)
+        assert (await client.topics.get(name)).is_closed
+
+    asyncio.run(run())
+
+
+def test_a_late_writer_and_reader_of_a_stream_find_no_topic(ayder, name):
+    stream = ayder.streams.create(name)
+    ayder.topics.delete(name)
+
+    stream.write("late")
+
+    with pytest.raises(AyderError, match="topic_not_found"):
+        stream.close()
+    with pytest.raises(AyderError, match="topic_not_found"):
+        list(ayder.streams.read(name))
+
+
+def test_a_tail_and_a_consumer_end_with_a_closed_topic(ayder, name):
+    ayder.topics.create(name, partitions=2)
+    with ayder.transact() as txn:
+        txn.produce(name, "last").close(name)
+    seen = []
+
+    consumer = ayder.consume(name, "g", lambda page, _txn: seen.extend(page))
+    consumer.wait()
+
+    assert [one.text() for one in seen] == ["last"]
+    assert [one.text() for one in ayder.tail(name, start="earliest", timeout=60)] == ["last"]

@@ -1,7 +1,8 @@
 """The Python client of Ayder. `Ayder` blocks, and `AsyncAyder` is for asyncio."""
 
-from ._asyncio import AsyncAyder, AsyncConsumer, AsyncRelay
-from ._blocking import Ayder, Consumer, Relay
+from ._asyncio import AsyncAyder, AsyncConsumer, AsyncRelay, AsyncStreamWriter
+from ._blocking import Ayder, Consumer, Relay, StreamWriter
+from ._chunks import Chunk
 from ._consumer import Page
 from ._errors import AyderError
 from ._iterators import AsyncStream, Stream
@@ -31,11 +32,13 @@ __all__ = [
     "AsyncHandle",
     "AsyncRelay",
     "AsyncStream",
+    "AsyncStreamWriter",
     "AsyncTask",
     "AsyncTasks",
     "AsyncWorker",
     "Ayder",
     "AyderError",
+    "Chunk",
     "Consumer",
     "Content",
     "DeadTask",
@@ -60,6 +63,7 @@ __all__ = [
     "SendInfo",
     "SqlResult",
     "Stream",
+    "StreamWriter",
     "Task",
     "TaskCounts",
     "TaskInfo",

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from . import _by_key, _jobs, _join, _keys, _queues, _schedules, _streams, _topics
+from . import _by_key, _chunks, _jobs, _join, _keys, _queues, _schedules, _streams, _topics
 from ._client import Client, Core, Facade, listed
 from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
@@ -16,7 +16,7 @@ from ._iterators import AsyncStream
 from ._job import Job, QueueTopics, WorkOptions
 from ._outbox import AsyncOutbox, RelayHealth, Relaying
 from ._producer import prepare
-from ._records import Produced, Record, RecordOptions
+from ._records import Duration, Produced, Record, RecordOptions
 from ._running import AsyncRunning, AsyncWorker
 from ._runtime import runtime
 from ._service import Handler
@@ -26,7 +26,7 @@ from ._transaction import Transaction
 from ._worker import Working
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing_extensions import Self, Unpack
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -71,7 +71,42 @@ class AsyncTopics(Facade[Cluster]):
     create = _call(_topics.create)
     get = _call(_topics.get)
     list = _each(_topics.topics)
+    close = _call(_topics.close)
     delete = _call(_topics.delete)
+
+
+class AsyncStreamWriter(Facade[_chunks.Writing]):
+    """The writer of a stream. As a context manager it closes the topic at the end of the block.
+
+    If the block raises, readers get `stream_failed` after the last chunk.
+    """
+
+    async def write(self, chunk: object) -> None:
+        """Adds a chunk. It waits only while many are unsent: all are durable after `close`."""
+        await runtime().defer(self._core.write(self._core.line_of(chunk)), self._core.timeout)
+
+    async def close(self, *, failed: bool = False) -> None:
+        """Stores the remaining chunks, and closes the topic."""
+        await runtime().defer(self._core.end(failed), self._core.timeout)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: object, *_: object) -> None:
+        await self.close(failed=kind is not None)
+
+
+class AsyncStreams(Facade[Cluster]):
+    """Streams of chunks, each in a topic of its own."""
+
+    read = _each(_chunks.read)
+
+    async def create(
+        self, topic: str, *, expire_after: Duration | None = None
+    ) -> AsyncStreamWriter:
+        """Creates a topic with one partition, which is deleted after so long without a write."""
+        creating = _chunks.create(self._core, topic, expire_after)
+        return AsyncStreamWriter(await runtime().defer(creating, self._core.timeout))
 
 
 class AsyncQueues(Facade[Cluster]):
@@ -131,6 +166,10 @@ class AsyncAyder(Client):
     @property
     def topics(self) -> AsyncTopics:
         return AsyncTopics(self._core)
+
+    @property
+    def streams(self) -> AsyncStreams:
+        return AsyncStreams(self._core)
 
     @property
     def outbox(self) -> AsyncOutbox[AsyncRelay]:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from . import _by_key, _jobs, _join, _keys, _queues, _schedules, _streams, _topics
+from . import _by_key, _chunks, _jobs, _join, _keys, _queues, _schedules, _streams, _topics
 from ._client import Client, Core, Facade, listed
 from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
@@ -15,7 +15,7 @@ from ._iterators import Stream
 from ._job import Job, QueueTopics, WorkOptions
 from ._outbox import Outbox, RelayHealth, Relaying
 from ._producer import prepare
-from ._records import Produced, Record, RecordOptions
+from ._records import Duration, Produced, Record, RecordOptions
 from ._running import Running, Worker
 from ._runtime import runtime
 from ._service import Handler
@@ -25,7 +25,7 @@ from ._transaction import Transaction
 from ._worker import Working
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing_extensions import Self, Unpack
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -70,7 +70,40 @@ class Topics(Facade[Cluster]):
     create = _call(_topics.create)
     get = _call(_topics.get)
     list = _each(_topics.topics)
+    close = _call(_topics.close)
     delete = _call(_topics.delete)
+
+
+class StreamWriter(Facade[_chunks.Writing]):
+    """The writer of a stream. As a context manager it closes the topic at the end of the block.
+
+    If the block raises, readers get `stream_failed` after the last chunk.
+    """
+
+    def write(self, chunk: object) -> None:
+        """Adds a chunk. It waits only while many are unsent: all are durable after `close`."""
+        runtime().block(self._core.write(self._core.line_of(chunk)), self._core.timeout)
+
+    def close(self, *, failed: bool = False) -> None:
+        """Stores the remaining chunks, and closes the topic."""
+        runtime().block(self._core.end(failed), self._core.timeout)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        self.close(failed=kind is not None)
+
+
+class Streams(Facade[Cluster]):
+    """Streams of chunks, each in a topic of its own."""
+
+    read = _each(_chunks.read)
+
+    def create(self, topic: str, *, expire_after: Duration | None = None) -> StreamWriter:
+        """Creates a topic with one partition, which is deleted after so long without a write."""
+        creating = _chunks.create(self._core, topic, expire_after)
+        return StreamWriter(runtime().block(creating, self._core.timeout))
 
 
 class Queues(Facade[Cluster]):
@@ -130,6 +163,10 @@ class Ayder(Client):
     @property
     def topics(self) -> Topics:
         return Topics(self._core)
+
+    @property
+    def streams(self) -> Streams:
+        return Streams(self._core)
 
     @property
     def outbox(self) -> Outbox[Relay]:

@@ -187,10 +187,15 @@ class Cluster:
         return reply
 
     async def stream(self, call: Call) -> AsyncGenerator[tuple[str, bytes], None]:
-        """Yields the node with an empty piece when the reply begins, and then with each piece."""
+        """Yields the node with an empty piece when the reply begins, and then with each piece.
+
+        A reply with the status 204 yields nothing.
+        """
         node, response = await self._repeat(call, is_stream=True)
         assert response.stream is not None
         try:
+            if response.status == 204:
+                return
             yield node, b""
             while piece := await self._watched(node, response.stream.read(), math.inf):
                 yield node, piece

@@ -169,6 +169,8 @@ class Consuming(Service):
                 self._changed.clear()
                 if (page := await unless_set(self._changed, self._fetch())) is not None:
                     await self._take(page)
+                    if page.get("closed") and not page["messages"]:
+                        break
                 if self._failures > failures:
                     await wait_for(self._stopping, _backoff(self._failures))
         except Exception as error:

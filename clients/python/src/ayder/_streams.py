@@ -32,7 +32,8 @@ async def follow(
 ) -> AsyncGenerator[list[Event], None]:
     """Yields the events that arrive together. Each connection begins with the event `open`.
 
-    The first connection has the client's deadline. After that, the stream outlasts any outage.
+    The first connection has the client's deadline. After that, the stream outlasts any outage,
+    and ends only with a closed topic.
     """
     was_open = False
     while True:
@@ -48,7 +49,10 @@ async def follow(
                     events = [_event_of(block) for block in blocks]
                     yield events if is_open else [{"event": "open"}, *events]
                     was_open = is_open = True
-                    _heed_end(cluster, node, events)
+                    if _heed_end(cluster, node, events):
+                        return
+            if not is_open:
+                return
         except AyderError as error:
             if not (was_open and error.is_retriable):
                 raise
@@ -68,14 +72,15 @@ def _event_of(block: bytes) -> Event:
     return event
 
 
-def _heed_end(cluster: Cluster, node: str, events: list[Event]) -> None:
-    """After any other end, the next request continues or gets the error."""
+def _heed_end(cluster: Cluster, node: str, events: list[Event]) -> bool:
+    """Whether the topic is closed. After any other end, the next request continues or fails."""
     end = next((one.get("data", "") for one in events if one.get("event") == "end"), "")
     if "not_ready" in end:
         cluster.turn_away(node, AyderError("not_ready", "The node is not ready"), 0)
     for code in ("records_damaged", "records_missing"):
         if code in end:
             raise AyderError(code, "The next record of the stream cannot be read")
+    return '"closed"' in end
 
 
 class Expiring(list[T]):

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, Literal
 
 from ._cluster import Cluster, segment_of
-from ._records import EPOCH, MILLISECOND, Duration, Wire, given, ms_of, time_ms
+from ._records import EPOCH, MILLISECOND, Duration, Wire, given, ms_of, time_ms, time_of
 
 QUERY_MS_MAX = 120_000
 
@@ -22,12 +22,17 @@ class Topic:
     partitions: list[range]
     """The offsets that each partition has."""
     bytes: int
+    is_closed: bool = False
+    expires_at: datetime | None = None
+    """The earliest time of its expiry, if it has one."""
 
 
 def _topic_of(wire: Wire) -> Topic:
     details = wire["partition_details"]
     offsets = [range(one["start_offset"], one["next_offset"]) for one in details]
-    return Topic(wire["topic"], wire["mode"], offsets, sum(one["bytes"] for one in details))
+    size = sum(one["bytes"] for one in details)
+    expires_at = time_of(wire["expires_ms"]) if "expires_ms" in wire else None
+    return Topic(wire["topic"], wire["mode"], offsets, size, "closed" in wire, expires_at)
 
 
 async def create(
@@ -38,6 +43,7 @@ async def create(
     mode: Literal["sealed", "rocket"] | None = None,
     ttl: Duration | None = None,
     max_bytes: int | None = None,
+    expire_after: Duration | None = None,
     partitioner: Literal["xxhash32", "murmur2", "crc32"] | None = None,
     settings: Mapping[str, str] | None = None,
 ) -> list[str]:
@@ -50,6 +56,7 @@ async def create(
         partitions=partitions,
         mode=mode,
         retention=given(ttl_ms=ms_of(ttl), max_bytes=max_bytes) or None,
+        expire_after_ms=ms_of(expire_after),
         partitioner=partitioner,
         settings=None if settings is None else dict(settings),
     )
@@ -71,6 +78,11 @@ async def topics(cluster: Cluster) -> AsyncGenerator[list[Topic], None]:
         if not page["truncated"]:
             return
         after = page["topics"][-1]["topic"]
+
+
+async def close(cluster: Cluster, name: str) -> None:
+    """Closes a topic for good: it takes no more records, and its readers end after the last one."""
+    await cluster.request("POST", f"/broker/topics/{segment_of(name)}/close", repeatable=True)
 
 
 async def delete(cluster: Cluster, name: str) -> None:

@@ -93,6 +93,7 @@ class Transaction:
         self._produce: list[Wire] = []
         self._keys: dict[str, Wire] = {}
         self._schedules: dict[tuple[str, str], Wire | None] = {}
+        self._closed: list[str] = []
 
     def expect(self, key: str, cas: int) -> Transaction:
         """Stores nothing unless the key has this version; 0: unless it has no value."""
@@ -135,12 +136,18 @@ class Transaction:
         self._schedules[topic, name] = None
         return self
 
+    def close(self, topic: str) -> Transaction:
+        """Closes a topic, after the records that this transaction gives it."""
+        self._closed.append(topic)
+        return self
+
     def _dump(self) -> list[Any]:
         """Its changes as JSON, for `_load` in another process."""
-        return [self._expect, self._produce, self._keys, list(self._schedules.items())]
+        schedules = list(self._schedules.items())
+        return [self._expect, self._produce, self._keys, schedules, self._closed]
 
     def _load(self, dump: list[Any]) -> None:
-        self._expect, self._produce, self._keys, schedules = dump
+        self._expect, self._produce, self._keys, schedules, self._closed = dump
         self._schedules = {(topic, name): wire for (topic, name), wire in schedules}
 
     def _parts(self) -> Wire:
@@ -151,6 +158,7 @@ class Transaction:
             "kv": [{"key": key, **change} for key, change in self._keys.items()],
             "schedule": [place | wire for place, wire in named if wire is not None],
             "unschedule": [place for place, wire in named if wire is None],
+            "close": self._closed,
         }
         return {name: part for name, part in parts.items() if part}
 

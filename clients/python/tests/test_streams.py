@@ -140,7 +140,7 @@ def test_a_stream_is_read_in_order_until_it_is_closed(ayder, name):
 
     read = list(live)
 
-    assert [chunk.bytes for chunk in read] == chunks
+    assert [chunk.value for chunk in read] == chunks
     assert [chunk.text() for chunk in ayder.streams.read(name, start=read[-2].id)] == ["499"]
     assert [chunk.offset for chunk in ayder.streams.read(name, start=502)] == [502]
     assert list(ayder.streams.read(name, start="0:503", timeout=60)) == []

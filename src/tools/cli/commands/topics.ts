@@ -251,6 +251,7 @@ function keptText(topic: Wire.Topic): string {
   const limits = [
     ...(ttlMs < UNLIMITED ? [exactText(ttlMs)] : []),
     ...(bytesMax < UNLIMITED ? [`${sizeText(bytesMax)} per partition`] : []),
+    ...(topic.expire_after_ms ? [`until ${exactText(topic.expire_after_ms)} without a write`] : []),
   ];
   return limits.length === 0 ? "for ever" : limits.join(", ");
 }

@@ -61,10 +61,11 @@ const COLUMNS: readonly Column<Fields>[] = [
   {
     label: "Topic",
     kind: "wide",
-    cell: ({ topic, mode }) => (
+    cell: ({ topic, mode, closed }) => (
       <>
         <a href={href(["topics", topic])}>{topic}</a>{" "}
         {mode === "rocket" && <Badge>in memory</Badge>}
+        {closed && <Badge>closed</Badge>}
       </>
     ),
   },

@@ -25,6 +25,7 @@ export type Limit = keyof typeof UNITS;
 interface Ruled {
   readonly retention: Readonly<Record<Limit, number>>;
   readonly default_retention?: Readonly<Record<Limit, number>>;
+  readonly expire_after_ms?: number;
   readonly settings?: Readonly<Record<string, string>>;
 }
 
@@ -69,11 +70,12 @@ export const inEffect = (
 
 /** How long, and how much, a topic keeps. */
 export function keptOf(topic: Ruled): readonly string[] {
-  if (!isDeleting(topic.settings?.["cleanup.policy"])) return ["for ever"];
+  const whole = topic.expire_after_ms === undefined ? "for ever" : "until it expires";
+  if (!isDeleting(topic.settings?.["cleanup.policy"])) return [whole];
   const [ttlMs, bytes] = [inEffect(topic, "ttl_ms"), inEffect(topic, "max_bytes")];
   const limits = [
     ...(ttlMs < UNLIMITED ? [duration(ttlMs)] : []),
     ...(bytes < UNLIMITED ? [`${size(bytes)} per partition`] : []),
   ];
-  return limits.length === 0 ? ["for ever"] : limits;
+  return limits.length === 0 ? [whole] : limits;
 }

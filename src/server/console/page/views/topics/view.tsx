@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { type Address, href } from "../../address.ts";
-import { short, size, whole } from "../../format.ts";
+import { duration, moment, short, size, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, path } from "../../node.ts";
 import { Figure, Figures, Page, Shown, Tabs } from "../../parts/layout.tsx";
@@ -38,9 +38,19 @@ function TopicFigures({ topic }: { readonly topic: Fields }): VNode {
       <Figure label="Retention" note={alsoKept}>
         {kept}
       </Figure>
+      {topic.expires_ms !== undefined && (
+        <Figure label="Expires" note={`${duration(topic.expire_after_ms)} after the last write`}>
+          {moment(topic.expires_ms)}
+        </Figure>
+      )}
     </Figures>
   );
 }
+
+const noteOf = ({ closed, mode }: Fields): string | false =>
+  closed
+    ? "The topic is closed: it takes no more records."
+    : mode === "rocket" && "The records are only in the memory of the leader.";
 
 function Topic({
   name,
@@ -61,8 +71,8 @@ function Topic({
     <Page
       title={name}
       above={[["Topics", href(["topics"])]]}
-      note={loaded.data?.mode === "rocket" && "The records are only in the memory of the leader."}
-      actions={loaded.data && <WriteMessage topic={loaded.data} />}
+      note={loaded.data && noteOf(loaded.data)}
+      actions={loaded.data && !loaded.data.closed && <WriteMessage topic={loaded.data} />}
     >
       <Shown of={loaded}>
         {(topic) => (

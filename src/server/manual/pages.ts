@@ -7,6 +7,7 @@ import keys from "../../../docs/guides/keys.md" with { type: "text" };
 import queries from "../../../docs/guides/queries.md" with { type: "text" };
 import queues from "../../../docs/guides/queues.md" with { type: "text" };
 import sql from "../../../docs/guides/sql.md" with { type: "text" };
+import streams from "../../../docs/guides/streams.md" with { type: "text" };
 import tasks from "../../../docs/guides/tasks.md" with { type: "text" };
 import testing from "../../../docs/guides/testing.md" with { type: "text" };
 import topics from "../../../docs/guides/topics.md" with { type: "text" };
@@ -71,6 +72,7 @@ export const MANUAL: readonly Page[] = [
   entry("start/comparison", "Comparison and benchmarks", comparison),
   entry("guides/durability", "Durability", durability),
   entry("guides/topics", "Topics and groups", topics),
+  entry("guides/streams", "A topic for each conversation", streams),
   entry("guides/queues", "Work queues", queues),
   entry("guides/tasks", "Tasks", tasks),
   entry("guides/workers", "Run workers", workers),

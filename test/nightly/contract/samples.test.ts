@@ -29,6 +29,8 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["docs/guides/workers.md", "", "the tests of workers in test/nightly/client run such commands"],
   ["docs/integrations/python.md", "", "clients/python/tests/test_manual.py runs the program"],
   ["docs/guides/tasks.md", "", "the tests of packages and tasks in test/nightly/client run it"],
+  ["docs/guides/streams.md", "const ", "test/middle/client/stream-examples.test.ts runs it"],
+  ["docs/guides/streams.md", "await ", "test/middle/client/stream-examples.test.ts runs it"],
   ["docs/guides/testing.md", "", "test/nightly/packaging/testing.test.ts runs the tests"],
   ["docs/integrations/engines.md", "", "the tests in test/kafka/java run the blocks"],
   ["docs/integrations/kafka.md", "clusters=", "test/nightly/kafka/java/moving.test.ts runs it"],

@@ -196,6 +196,8 @@ export class Ends {
     };
     world.clients.reopen({ count: 1, pauseMs: 0, begin });
     world.until(() => expiring().length === 0, ENDING_MS_MAX, "An expiry cannot be removed");
-    world.close();
+    // Schedules still fire, so the cluster cannot come to rest yet.
+    world.clients.isClosing = true;
+    world.until(() => world.clients.isIdle, ENDING_MS_MAX, "A client gets no answer");
   }
 }

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { type Address, href } from "../../address.ts";
-import { duration, moment, short, size, whole } from "../../format.ts";
+import { moment, relative, short, size, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, path } from "../../node.ts";
 import { Figure, Figures, Page, Shown, Tabs } from "../../parts/layout.tsx";
@@ -39,8 +39,8 @@ function TopicFigures({ topic }: { readonly topic: Fields }): VNode {
         {kept}
       </Figure>
       {topic.expires_ms !== undefined && (
-        <Figure label="Expires" note={`${duration(topic.expire_after_ms)} after the last write`}>
-          {moment(topic.expires_ms)}
+        <Figure label="Expires" note={moment(topic.expires_ms)}>
+          {relative(topic.expires_ms)}
         </Figure>
       )}
     </Figures>

@@ -1,7 +1,7 @@
 // Measures a node with a topic for each conversation: 100,000 at rest, 1,000 a second that come and go, single writes spread
 // over 100,000 beside Durable Streams (DS_BIN), and the holds of the main thread at 250,000. Needs `cc`.
-// Usage: bun bench/many-topics.ts [--only rest,churn,writes,holds] [--churn-seconds 1200] [--seconds 5] [--rounds 3] [--scale 1]
-//   [--binary FILE]
+// Usage: bun bench/many-topics.ts [--only rest,churn,writes,rival,holds] [--churn-seconds 1200] [--seconds 5] [--rounds 3]
+//   [--scale 1] [--binary FILE]
 
 import { parseArgs } from "node:util";
 import { buildBinary, chosen, positive } from "./load/command-line.ts";

@@ -115,36 +115,39 @@ async function runOf(system: System, count: number, { seconds }: Settings): Prom
   return await wire.run(seconds);
 }
 
-async function writes(settings: Settings): Promise<Row[]> {
+const rateOf = (runs: readonly Run[]): number =>
+  median(runs.map(({ records, seconds }) => records / seconds));
+
+/** Runs two sides by turns, and compares the first with the second. */
+async function compare(
+  sides: readonly (readonly [System, count: number])[],
+  target: string,
+  settings: Settings,
+): Promise<Row[]> {
+  const runs = sides.map((): Run[] => []);
+  for (let round = 0; round < settings.rounds; round++)
+    for (const [i, side] of sides.entries()) runs[i]!.push(await runOf(...side, settings));
+  const rows = sides.map(([{ name }, count], i): Row => {
+    const cost = median(runs[i]!.map(({ records, cpuMicroseconds }) => cpuMicroseconds / records));
+    const figure = `${shown(rateOf(runs[i]!))} (${shown(cost)} CPU µs each)`;
+    return [`writes a second, ${name}, streams: ${shown(count)}`, figure];
+  });
+  return [...rows, ["their ratio", (rateOf(runs[0]!) / rateOf(runs[1]!)).toFixed(2), target]];
+}
+
+function writes(settings: Settings): Promise<Row[]> {
   const [own, count] = [ayder(settings.binary), Math.ceil(100_000 * settings.scale)];
-  const rival = installedRivals().find(({ name }) => name === "Durable Streams");
-  const [one, many, theirs]: [Run[], Run[], Run[]] = [[], [], []];
-  let failure = "skipped";
-  for (let round = 0; round < settings.rounds; round++) {
-    one.push(await runOf(own, 1, settings));
-    many.push(await runOf(own, count, settings));
-    if (rival === undefined || theirs.length < round) continue;
-    await runOf(rival, count, settings).then(
-      (run) => theirs.push(run),
-      (error) => {
-        failure = `failed: ${error}`;
-      },
-    );
-  }
-  const rateOf = (runs: readonly Run[]): number =>
-    median(runs.map(({ records, seconds }) => records / seconds));
-  const costOf = (runs: readonly Run[]): number =>
-    median(runs.map(({ records, cpuMicroseconds }) => cpuMicroseconds / records));
-  const both = (runs: readonly Run[]): string =>
-    `${shown(rateOf(runs))} (${shown(costOf(runs))} CPU µs each)`;
-  const hasRival = theirs.length > 0;
-  return [
-    ["writes a second to one topic", both(one)],
-    [`the same over ${shown(count)} topics`, both(many)],
-    ["their ratio", (rateOf(many) / rateOf(one)).toFixed(2), "0.7"],
-    ["Durable Streams with as many streams", hasRival ? both(theirs) : failure],
-    ["Ayder ÷ Durable Streams", hasRival ? (rateOf(many) / rateOf(theirs)).toFixed(2) : "", "1"],
-  ];
+  return compare([[own, count], [own, 1]], "0.7", settings);
+}
+
+/** Durable Streams keeps a file open for each stream, so both get at most as many as the limit of open files allows. */
+async function rival(settings: Settings): Promise<Row[]> {
+  const other = installedRivals().find(({ name }) => name === "Durable Streams");
+  if (other === undefined) return [];
+  const limits = await Bun.file("/proc/self/limits").text();
+  const filesMax = Number(/open files\s+(\d+)/.exec(limits)?.[1] ?? Infinity);
+  const count = Math.ceil(Math.min(100_000 * settings.scale, 0.9 * filesMax));
+  return await compare([[ayder(settings.binary), count], [other, count]], "1", settings);
 }
 
 /** The longest wait for `/health` while something runs. */
@@ -210,4 +213,4 @@ async function holds({ binary, scale, seconds }: Settings): Promise<Row[]> {
 }
 
 /** The parts by the names that `--only` takes. */
-export const PARTS = { rest, churn, writes, holds } as const;
+export const PARTS = { rest, churn, writes, rival, holds } as const;

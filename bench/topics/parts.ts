@@ -137,7 +137,14 @@ async function compare(
 
 function writes(settings: Settings): Promise<Row[]> {
   const [own, count] = [ayder(settings.binary), Math.ceil(100_000 * settings.scale)];
-  return compare([[own, count], [own, 1]], "0.7", settings);
+  return compare(
+    [
+      [own, count],
+      [own, 1],
+    ],
+    "0.7",
+    settings,
+  );
 }
 
 /** Durable Streams keeps a file open for each stream, so both get at most as many as the limit of open files allows. */
@@ -147,7 +154,14 @@ async function rival(settings: Settings): Promise<Row[]> {
   const limits = await Bun.file("/proc/self/limits").text();
   const filesMax = Number(/open files\s+(\d+)/.exec(limits)?.[1] ?? Infinity);
   const count = Math.ceil(Math.min(100_000 * settings.scale, 0.9 * filesMax));
-  return await compare([[ayder(settings.binary), count], [other, count]], "1", settings);
+  return await compare(
+    [
+      [ayder(settings.binary), count],
+      [other, count],
+    ],
+    "1",
+    settings,
+  );
 }
 
 /** The longest wait for `/health` while something runs. */

@@ -4,7 +4,7 @@ import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import type { Agenda } from "../../base/lib/collections/agenda.ts";
 import { hourOf, hoursBetween } from "../../base/model/group-commands.ts";
 import { REDRIVE_GROUP } from "../../base/model/queue.ts";
-import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";
+import { type Queue, recordTotalOf, storedBytesOf, sumOf, type Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import { NodeReports } from "./node-reports.ts";
 import { type Threats, threatsTo } from "./queues/job-retention.ts";
@@ -76,8 +76,6 @@ type Finding = (
   | { readonly kind: "deleted"; readonly topicId: number }
   | { readonly kind: "members"; readonly topicId: number; readonly name: string }
 ) & { readonly cost: number };
-
-const sumOf = (numbers: Float64Array): number => numbers.reduce((sum, one) => sum + one, 0);
 
 /** The monitor's view of one broker. */
 export class Survey {

@@ -38,7 +38,11 @@ export class TopicExpiry {
     this.#replica = replica;
     this.#controls = controls;
     this.#tuning = tuning;
-    this.#agenda = replica.state.newAgenda();
+    // Only the first records after a mark make a visit due earlier. The others postpone it, which that visit then finds.
+    this.#agenda = replica.state.newAgenda(
+      ({ settings, partitions, end }, baseOffset) =>
+        settings.expireAfterMs > 0 && (partitions > 1 || baseOffset === (end?.offsetSum ?? 0)),
+    );
     replica.leadership.onBegin(() => {
       this.#leadMs = replica.time.now();
     });

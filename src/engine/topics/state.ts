@@ -75,6 +75,9 @@ import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 /** Hears that topics or partitions were added under a name, or removed if the numbers are negative. */
 type OnResize = (name: string, topics: number, partitions: number) => void;
 
+/** Whether records that begin at an offset of a partition concern an agenda. */
+type WantsRecords = (topic: Topic, baseOffset: number) => boolean;
+
 /** Most topics have one of a few settings, and share their text and their parsed form. */
 const settingsOf = memoized(TOPICS_TUNING.sharedValuesMax, (text) => ({
   text,
@@ -100,7 +103,7 @@ export class TopicsState {
   readonly #byId = new Map<number, Topic>();
   readonly #byName = new Map<string, Topic>();
   readonly #compacted = new Set<Topic>();
-  readonly #agendas: Agenda[] = [];
+  readonly #agendas: { readonly agenda: Agenda; readonly wantsRecords: WantsRecords }[] = [];
   topicIdMax = 0;
   /** Number of topic deletions and changes of settings that were applied to this in-memory state. */
   topicsChanged = 0;
@@ -166,16 +169,17 @@ export class TopicsState {
   /**
    * Returns a new agenda of topic ids. From now on, a topic is woken in it when it is created or deleted, and at each change of
    * its offsets, sizes, rules, settings, groups, queues or transactions.
+   * @param wantsRecords Spares the visits after records that cannot matter. Among many topics, each write would cost one.
    */
-  newAgenda(): Agenda {
+  newAgenda(wantsRecords: WantsRecords = () => true): Agenda {
     const agenda = new Agenda();
-    this.#agendas.push(agenda);
+    this.#agendas.push({ agenda, wantsRecords });
     return agenda;
   }
 
   /** Wakes a topic in all agendas. */
   touch(topicId: number): void {
-    for (const agenda of this.#agendas) agenda.wake(topicId);
+    for (const { agenda } of this.#agendas) agenda.wake(topicId);
   }
 
   /** A group's committed offset for HTTP readers: at most that of the last record, which a Kafka client may exceed. -1: none. */
@@ -216,6 +220,11 @@ export class TopicsState {
     return effectiveRule([topic.partitionRules.get(partition), topic.rule, general]);
   }
 
+  /** False if no retention rule applies to any partition of a topic. */
+  mayHaveRule({ rule, partitionRules }: Topic): boolean {
+    return rule !== NO_RULE || partitionRules.size > 0 || this.#allTopicsRule !== NO_RULE;
+  }
+
   /** The retention rule that is set for exactly one partition, one topic or all topics. Needed to change only one of its limits. */
   ruleAt(topic: Topic | undefined, partition: number | undefined): RetentionRule {
     if (topic === undefined) return this.#allTopicsRule;
@@ -248,7 +257,8 @@ export class TopicsState {
     topic.bytesTotal[partition] = (topic.bytesTotal[partition] ?? 0) + bytes;
     if ((topic.reservedOffset[partition] ?? 0) < baseOffset + count)
       topic.reservedOffset[partition] = baseOffset + count;
-    this.touch(topicId);
+    for (const { agenda, wantsRecords } of this.#agendas)
+      if (wantsRecords(topic, baseOffset)) agenda.wake(topicId);
     return topic;
   }
 
@@ -582,7 +592,7 @@ export class TopicsState {
     const rule: RetentionRule = { ttlMs: command.ttlMs, maxBytes: command.maxBytes };
     if (command.topicId === RETENTION_ALL_TOPICS) {
       this.#allTopicsRule = rule;
-      for (const agenda of this.#agendas) agenda.wakeAll();
+      for (const { agenda } of this.#agendas) agenda.wakeAll();
       return;
     }
     const topic = this.#byId.get(command.topicId);

@@ -84,7 +84,11 @@ export interface Topic {
 }
 
 /** The sum of an offset over all partitions. */
-export const sumOf = (offsets: Float64Array): number => offsets.reduce((sum, one) => sum + one, 0);
+export function sumOf(offsets: Float64Array): number {
+  let sum = 0;
+  for (let partition = 0; partition < offsets.length; partition++) sum += offsets[partition] ?? 0;
+  return sum;
+}
 
 /** The log time from which a topic's expiry counts; undefined if this node does not know when its last record came. */
 export function quietSinceOf(topic: Topic): number | undefined {

@@ -49,6 +49,18 @@ test("topics share their empty figures and equal settings, and a change concerns
   ]);
 });
 
+test("an agenda hears only of the records that it wants, and of every other change", () => {
+  const node = SimNode.ready(simDisk());
+  const [one, other] = [node.topic("one"), node.topic("other")];
+  const agenda = node.replica.state.newAgenda(({ name }) => name === "one");
+  const take = (): number[] => [...agenda.take(0, () => [])];
+  take();
+  for (const topic of [one, other]) node.produce(topic, "x");
+  expect(take()).toEqual([one]);
+  node.good(node.broker.controls.setRetention({ topic: "other", partition: 0, ttlMs: 5000 }));
+  expect(take()).toEqual([other]);
+});
+
 test("a deletion outdates only the slot of its topic", () => {
   const node = SimNode.ready(simDisk());
   const [kept, gone] = [node.topic("kept"), node.topic("gone")];

@@ -236,7 +236,9 @@ export class Walk {
       this.wholeBytesMax = Math.min(4 * entryBytes, readPieceBytes);
       return;
     }
-    const isSparse = isLarge || bytes * this.wanting * sparseShare < position;
+    // With less than one wanted chunk in a piece, most of a whole piece would be loaded and decompressed in vain.
+    const isSpread = chunks * this.wanting * readPieceBytes < position;
+    const isSparse = isLarge || isSpread || bytes * this.wanting * sparseShare < position;
     this.strideBytes = isSparse ? Math.min(sparsePieceBytes, readPieceBytes) : readPieceBytes;
     this.wholeBytesMax = this.strideBytes;
   }

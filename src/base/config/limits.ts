@@ -210,6 +210,9 @@ export const BROWSE_DECODED_CHARS_MAX = 2_097_152;
 export const BROWSE_STEP_RECORDS = 512;
 /** About the bytes that a read by key passes in one turn. Each turn also costs a look at every partition. */
 export const KEY_STEP_BYTES = 1_048_576;
+/** The same for `KEY_BUSY_MS` after it has met a write, which must wait for the turn to end. */
+export const KEY_BUSY_STEP_BYTES = 131_072;
+export const KEY_BUSY_MS = 250;
 /** About what a page passes in search of a key. In a sorted file, a smaller part of each partition would not repay the way there. */
 export const KEY_PAGE_BYTES = 67_108_864;
 export const KEY_PAGE_RECORDS = 400_000;

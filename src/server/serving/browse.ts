@@ -257,7 +257,7 @@ async function search<T>(
   { readSet }: KeySearch,
   scans: readonly PartitionScan<T>[],
 ): Promise<Window<T>[]> {
-  const { KEY_STEP_BYTES, KEY_PAGE_RECORDS, KEY_PAGE_BYTES } = limits;
+  const { KEY_PAGE_RECORDS, KEY_PAGE_BYTES } = limits;
   const windows = scans.map((scan) => windowOf(source, scan, request.isBackward));
   // With one for each partition, windows of a single offset are always completed.
   const foundMax = request.limit + scans.length;
@@ -265,7 +265,8 @@ async function search<T>(
   const load = (): number => Math.max(records / KEY_PAGE_RECORDS, bytes / KEY_PAGE_BYTES);
   let open = windows;
   const step = (): undefined | Promise<undefined> => {
-    const reads = open.flatMap((window) => readOf(source, window, Infinity, KEY_STEP_BYTES) ?? []);
+    const most = source.reading.searchStep();
+    const reads = open.flatMap((window) => readOf(source, window, Infinity, most.maxBytes) ?? []);
     open = open.filter(({ next, to }) => next < to);
     if (reads.length === 0) return undefined;
     const take = ({ batches }: PinnedSet): undefined => {
@@ -278,7 +279,7 @@ async function search<T>(
         [records, bytes] = [records + window.records, bytes + window.bytes];
       }
     };
-    const set = readSet(reads, { maxRecords: Infinity, maxBytes: KEY_STEP_BYTES });
+    const set = readSet(reads, most);
     return set instanceof Promise
       ? set.then((one) => source.reading.count(() => take(one)))
       : take(set);

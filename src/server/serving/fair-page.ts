@@ -176,10 +176,7 @@ export class FairPage<T> {
   /** Reads the next records of some partitions into the page. */
   #readSome(quotas: readonly Quota[]): undefined | Promise<undefined> {
     const topic = this.#topic;
-    const search = this.#key && {
-      maxRecords: Number.MAX_SAFE_INTEGER,
-      maxBytes: limits.KEY_STEP_BYTES,
-    };
+    const search = this.#key && this.#services.reading.searchStep();
     const reads = quotas.map(({ part, records, bytes }) => ({
       topic,
       partition: part.partition,

@@ -20,6 +20,8 @@ export class ReadScheduler {
   #lastMs = 0;
   /** Number of reply chunks that wait for a disk read. Several may complete in one event-loop iteration. */
   #onDisk = 0;
+  /** When a read by key has last met a write. */
+  #busyMs = Number.NEGATIVE_INFINITY;
 
   constructor(areWritesWaiting: () => boolean) {
     this.#areWritesWaiting = areWritesWaiting;
@@ -27,6 +29,15 @@ export class ReadScheduler {
 
   get #hasTime(): boolean {
     return this.#usedMs < limits.READ_PASS_MS && this.#onDisk < limits.READS_ON_DISK_MAX;
+  }
+
+  /** The limits of the next step of a read by key. Large steps cost less, and small ones delay writes less. */
+  searchStep(): { readonly maxRecords: number; readonly maxBytes: number } {
+    const nowMs = performance.now();
+    if (this.#areWritesWaiting()) this.#busyMs = nowMs;
+    const isBusy = nowMs - this.#busyMs < limits.KEY_BUSY_MS;
+    const maxBytes = isBusy ? limits.KEY_BUSY_STEP_BYTES : limits.KEY_STEP_BYTES;
+    return { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes };
   }
 
   /**

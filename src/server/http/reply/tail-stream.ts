@@ -54,7 +54,6 @@ const OF_MANY = {
   maxRecords: limits.TAIL_PIECE_BYTES / 256,
   maxBytes: limits.TAIL_PIECE_BYTES / 2,
 };
-const SEARCH = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes: limits.KEY_STEP_BYTES };
 
 const EMPTY_LINE = Uint8Array.of(10);
 
@@ -375,7 +374,8 @@ export class TailSource implements StreamSource {
     const parts = this.#chosen(readable);
     const offsets = [...this.#offsets];
     const { TAIL_PIECE_BYTES, PAGE_SHARES_MAX } = limits;
-    const most = this.#isSearching ? SEARCH : parts.length === 1 ? OF_ONE : OF_MANY;
+    const usual = parts.length === 1 ? OF_ONE : OF_MANY;
+    const most = this.#isSearching ? this.#services.reading.searchStep() : usual;
     const shares = this.#isSearching ? 1 : Math.min(parts.length, PAGE_SHARES_MAX);
     const reads = parts.map((part) => ({
       topic,

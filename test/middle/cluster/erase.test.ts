@@ -142,3 +142,31 @@ test(
   },
   CLUSTER_MS_MAX,
 );
+
+test(
+  "ends while clients write, and although a compacted topic has young records",
+  async () => {
+    await using cluster = await startCluster({ env: ENV, nodes: 1 });
+    for (const [name, lagMs] of [
+      ["people", "0"],
+      ["young", "86400000"],
+    ]) {
+      const settings = { "cleanup.policy": "compact", "min.compaction.lag.ms": lagMs };
+      await must(cluster, "POST", "/broker/topics", JSON.stringify({ name, settings }));
+    }
+    await must(cluster, "PUT", "/kv/ciphers/ann", "secret-former");
+    await must(cluster, "POST", "/broker/topics/people/produce?key=ann", "secret-replaced");
+    const leader = await cluster.leader();
+    const write = async (): Promise<void> => {
+      await must(cluster, "PUT", "/kv/ciphers/ann", "kept-value");
+      for (const topic of ["people", "young"])
+        await must(cluster, "POST", `/broker/topics/${topic}/produce?key=ann`, "kept-state");
+    };
+    await write();
+    const erasing = erase(leader);
+    while (Bun.peek.status(erasing) === "pending") await Promise.all([write(), Bun.sleep(100)]);
+    expect(await erasing).toMatchObject({ code: 0 });
+    for (const node of cluster.nodes) expect(foundIn(node, SECRETS)).toEqual([]);
+  },
+  CLUSTER_MS_MAX,
+);

@@ -33,11 +33,20 @@ async function createAll(address: string): Promise<void> {
   }
 }
 
+/** It takes longer than the cluster's own requests wait. */
+const hashOf = async (url: string): Promise<string> =>
+  ((await (await call(url, "/admin/state-hash")).json()) as { hash: string }).hash;
+
 test.skipIf(!hasJava() || !hasTools("kcat"))(
   "250,000 topics are served, re-synced and restored",
   async () => {
     const directory = testDirectory();
-    const env = { RF_HA_ELECTION_TIMEOUT_MS: "5000", RF_WRITE_TIMEOUT_MS: "60000" };
+    const env = {
+      RF_HA_ELECTION_TIMEOUT_MS: "5000",
+      RF_WRITE_TIMEOUT_MS: "60000",
+      // A member that lacks more gets files, and does not replay the log.
+      RF_HA_CATCH_UP_BYTES: "1MiB",
+    };
     const [made, addresses] = await kafkaCluster(env);
     await using cluster = made;
     for (const node of cluster.nodes) node.start();
@@ -56,15 +65,14 @@ test.skipIf(!hasJava() || !hasTools("kcat"))(
     expect(await java.exited, java.output()).toBe(0);
     expect(java.output()).toContain("hello\n");
 
-    // The log's first entries must be gone, or the member would only replay them.
-    await leader.ask("/admin/compact", { method: "POST" });
     const follower = await cluster.follower();
     await follower.kill();
     follower.wipe();
     follower.start();
     await cluster.ready();
-    const { hash } = await cluster.same();
-    expect(follower.newLines.some(({ event }) => event === "files_installed")).toBe(true);
+    expect(follower.newLines.map(({ event }) => event)).toContain("files_installed");
+    const [hash, resynced] = await Promise.all([leader, follower].map(({ url }) => hashOf(url)));
+    expect([hash?.length, resynced]).toEqual([16, hash]);
     expect(await valuesOf(follower, LAST)).toEqual(["hello"]);
 
     const [file, dataDir] = [join(directory, "backup"), join(directory, "restored")];

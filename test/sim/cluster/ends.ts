@@ -1,4 +1,5 @@
-// An operator who gives the topics of all other clients an expiry, and closes them. The judge reads the committed log.
+// An operator who gives the topics of all other clients an expiry, closes them, and erases what is deleted. The judge reads the
+// committed log.
 
 import { viewOf } from "../../../src/base/lib/codecs/bytes.ts";
 import { COMMAND, CommandCursor } from "../../../src/base/model/command-codec.ts";
@@ -127,7 +128,8 @@ export class Ends {
     const topic = topics[this.#prng.below(topics.length)];
     // The other clients need topics that live for a while.
     if (topic === undefined || this.#prng.chance(0.5)) return;
-    if (topic.settings.expireAfterMs === 0 || this.#prng.chance(0.2))
+    if (this.#prng.chance(0.05)) this.#erase(client);
+    else if (topic.settings.expireAfterMs === 0 || this.#prng.chance(0.2))
       this.#expire(client, topic, EXPIRIES_MS[this.#prng.below(EXPIRIES_MS.length)]);
     else if (this.#prng.chance(0.5)) this.#close(client, topic);
     else this.#closeInTransaction(client, topic);
@@ -140,6 +142,18 @@ export class Ends {
       isRepeatable: true,
       ask: ({ broker }) =>
         broker?.topicChanges.configure([{ name, changesOf: () => changes }]).then(onlyOutcome),
+    });
+  }
+
+  /** It rewrites the files of one node, which must change nothing that the other judges see. */
+  #erase(client: Client): void {
+    const { clients, nodes } = this.#world;
+    client.target = nodes[this.#prng.below(nodes.length)];
+    clients.ask(client, {
+      what: "erase",
+      isRepeatable: true,
+      ask: ({ replica }) =>
+        replica?.isReady ? Promise.resolve({ ok: true, value: replica.erase() }) : undefined,
     });
   }
 

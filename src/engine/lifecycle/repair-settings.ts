@@ -22,7 +22,7 @@ import {
 
 /** An intact change that the cut drops. */
 export interface DroppedChange {
-  readonly kind: "retention" | "settings" | "queue" | "schedule";
+  readonly kind: "retention" | "settings" | "closing" | "queue" | "schedule";
   /** `*` for the retention of all topics. */
   readonly topic: string;
   readonly partition?: number;
@@ -98,6 +98,8 @@ export class LaterSettings {
       const { named } = this.settingsOf(topic);
       if (differs(named, topic.settings.named))
         yield { kind: "settings", topic: topic.name, value: named };
+      if (this.#behind.topics.get(topic.id)?.isClosed && !this.#state.byId(topic.id)?.end?.isClosed)
+        yield { kind: "closing", topic: topic.name, value: { closed: true } };
       yield* this.#droppedQueues(topic);
     }
     yield* this.#droppedRules(undefined);

@@ -89,6 +89,7 @@ function droppedLine({ kind, topic, partition, name, value }: DroppedChange): st
   const what = `${kind}${name === undefined ? "" : ` ${JSON.stringify(name)}`} of ${place}`;
   if (kind === "retention")
     return `A change of the ${what} is dropped. Set it only by the commands below`;
+  if (kind === "closing") return `The ${what} is dropped: close it again after the reload`;
   return value === null
     ? `The deleted ${what} comes back: delete it again`
     : `A change of the ${what} is dropped. It had become ${JSON.stringify(value)}`;

@@ -8,6 +8,7 @@ import {
 import { KEYED_TABLE } from "../../../base/model/keyed-commands.ts";
 import { KvReader } from "../../../base/model/kv-codec.ts";
 import { type QueueSettings, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
+import { decodeTopicEnd } from "../../../base/model/topic-end.ts";
 import { Salvage, type SalvageableFiles } from "./salvage.ts";
 
 /** The last change of a key. */
@@ -30,6 +31,7 @@ interface TopicChanges {
   partitions: number;
   created?: Of<"topicCreated">;
   configured?: { readonly text: Uint8Array; readonly index: number };
+  isClosed?: true;
   isDeleted?: true;
   /** The raised start offsets, by partition. */
   readonly starts: Map<number, number>;
@@ -155,6 +157,8 @@ function noteSetting(topic: TopicChanges, command: ControlCommand, index: number
     keepNewest(topic.queues, command.queueId, { ...command, id: command.queueId }, index);
   if (command.kind !== "keyedSet" && command.kind !== "keyedRemoved") return;
   const value = command.kind === "keyedSet" ? command.value.slice() : undefined;
+  if (command.table === KEYED_TABLE.topicEnd && value && decodeTopicEnd(value).isClosed)
+    topic.isClosed = true;
   if (command.table === KEYED_TABLE.schedule)
     keepNewest(
       topic.schedules,

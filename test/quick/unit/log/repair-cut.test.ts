@@ -177,6 +177,21 @@ test("the report lists the intact settings, queues and schedules that are droppe
   ]);
 });
 
+test("the report lists a closing that is dropped", () => {
+  const node = newNode();
+  const topicId = node.topic("t");
+  node.topic("closed");
+  node.good(node.broker.closeTopic("closed"));
+
+  const [{ dropped }] = cut(
+    node,
+    () => node.produce(topicId, "lost"),
+    () => node.good(node.broker.closeTopic("t")),
+  );
+
+  expect(dropped).toMatchObject([{ kind: "closing", topic: "t" }]);
+});
+
 test.each([
   [0, [{ topic: "t", partition: 0, firstOffset: 1, nextOffset: 2 }], [2, null]],
   [1, [], [0, 0]],

@@ -45,6 +45,8 @@ export interface BucketTuning {
   /** Topics with fewer local bytes than this stay local, while together they have at most a share of `localBytes`. */
   readonly packBytesMin: number;
   readonly quietShare: number;
+  /** Such topics stay local beyond that share if their expiry is at most this. */
+  readonly fleetingMsMax: number;
   /** A round goes below `localBytes` by this share of it. */
   readonly roundExtraShare: number;
   /** The pause after a round that found nothing to do, unless the local files change. */
@@ -79,6 +81,7 @@ export const BUCKET_TUNING: BucketTuning = {
   roundBytesMax: 1 << 30,
   packBytesMin: 4 << 20,
   quietShare: 1 / 8,
+  fleetingMsMax: 7 * 86_400_000,
   roundExtraShare: 1 / 16,
   roundIdleMs: 5000,
   packDropMs: 5000,

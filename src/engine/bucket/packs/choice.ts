@@ -42,11 +42,12 @@ export function quietOf(movable: Movable, bytesEach: number, bytesMax: number): 
     .map(([topic]) => topic);
 }
 
-/** The topics below `bytesEach` that expire. Most will be gone before their pack could pay for its requests. */
-export const fleetingOf = (movable: Movable, bytesEach: number): readonly Topic[] =>
-  [...movable.keys()].filter(
-    (topic) => topic.settings.expireAfterMs > 0 && (movable.get(topic) ?? 0) < bytesEach,
-  );
+/** The topics below `bytesEach` that expire within `lifeMs`. Most will be gone before their pack could pay for its requests. */
+export const fleetingOf = (movable: Movable, bytesEach: number, lifeMs: number): readonly Topic[] =>
+  [...movable.keys()].filter((topic) => {
+    const { expireAfterMs } = topic.settings;
+    return expireAfterMs > 0 && expireAfterMs <= lifeMs && (movable.get(topic) ?? 0) < bytesEach;
+  });
 
 /** The largest topic, and the next ones while all have at most `bytesMax` together. */
 export function largestOf(movable: Movable, bytesMax: number): readonly Topic[] {

@@ -46,7 +46,7 @@ export async function gather(
   const surplus = await surplusOf(deps, gathered, pace);
   const { files, movable, isShort } = surplus;
   const quietBytes = isShort ? 0 : settings.localBytes * tuning.quietShare;
-  const fleeting = isShort ? [] : fleetingOf(movable, tuning.packBytesMin);
+  const fleeting = isShort ? [] : fleetingOf(movable, tuning.packBytesMin, tuning.fleetingMsMax);
   for (const topic of fleeting) movable.delete(topic);
   const quiet = quietOf(movable, tuning.packBytesMin, quietBytes);
   for (const topic of quiet) movable.delete(topic);

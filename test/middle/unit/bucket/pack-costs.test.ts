@@ -58,7 +58,7 @@ test.each([1 << 24, 400_000])(
   },
 );
 
-test("small topics that expire get no packs while the disk has room", () => {
+test("small topics that expire soon get no packs while the disk has room", () => {
   const node = SimNode.ready(simDisk(), OPTIONS);
   const settings = new Map([["expire.after.ms", "86400000"]]);
   const topics = Array.from(
@@ -66,7 +66,11 @@ test("small topics that expire get no packs while the disk has room", () => {
     (_, i) =>
       node.good(node.broker.createTopic({ name: `t${i}`, partitions: 1, settings })).topicId,
   );
-  const [lasting, prng] = [node.topic("lasting"), new Prng(1)];
+  const year = new Map([["expire.after.ms", `${365 * 86_400_000}`]]);
+  const lasting = node.good(
+    node.broker.createTopic({ name: "lasting", partitions: 1, settings: year }),
+  ).topicId;
+  const prng = new Prng(1);
   for (let i = 0; i < 6; i++)
     for (const topic of [...topics, lasting]) node.produce(topic, noise(prng));
   node.rest();

@@ -54,8 +54,8 @@ export class StreamWriter {
   async close(): Promise<void> {
     this.#isClosing = true;
     await this.#sending;
-    if (!this.#isClosed)
-      await this.#cluster.text({ method: "POST", path: `${this.#path}/close`, isRepeatable: true });
+    const path = `${this.#path}/close?expected_offset=${this.#offset}`;
+    if (!this.#isClosed) await this.#cluster.text({ method: "POST", path, isRepeatable: true });
   }
 
   async abort(): Promise<void> {

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from ayder import AsyncAyder, Ayder, AyderError, Record, _streams
+from ayder import AsyncAyder, Ayder, AyderError, Record, _chunks, _streams
 
 
 def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
@@ -162,6 +162,33 @@ def test_a_stream_whose_source_fails_is_closed_and_says_so(node, name):
         assert (await client.topics.get(name)).is_closed
 
     asyncio.run(run())
+
+
+@pytest.mark.parametrize("offsets", [[0, 2], [0]])
+def test_a_stream_with_a_hole_is_not_whole(ayder, monkeypatch, offsets):
+    async def follow(_cluster, _path, _last_id):
+        for offset in offsets:
+            record = f'{{"partition":0,"offset":{offset},"timestamp_ms":1,"value_b64":""}}'
+            yield [{"id": f"0:{offset + 1}", "data": record}]
+        yield [{"event": "end", "id": "0:3", "data": '{"reason":"closed"}'}]
+
+    monkeypatch.setattr(_chunks, "follow", follow)
+    chunks = ayder.streams.read("t")
+
+    assert next(chunks).offset == 0
+    with pytest.raises(AyderError, match="records_missing"):
+        next(chunks)
+
+
+def test_a_second_writer_without_chunks_closes_nothing(ayder, name):
+    with ayder.streams.create(name) as stream:
+        stream.write("a")
+        next(ayder.streams.read(name))
+        with pytest.raises(AyderError, match="offset_mismatch"), ayder.streams.create(name):
+            pass
+        stream.write("b")
+
+    assert [chunk.offset for chunk in ayder.streams.read(name)] == [0, 1]
 
 
 def test_a_late_writer_and_reader_of_a_stream_find_no_topic(ayder, name):

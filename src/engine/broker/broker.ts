@@ -409,8 +409,8 @@ export class Broker {
   }
 
   /** Closes a topic without a record. */
-  closeTopic(name: string): Promise<Result<undefined, Refusal>> {
-    return closeTopic(this.replica, name);
+  closeTopic(name: string, expectedOffset?: number): Promise<Result<undefined, Refusal>> {
+    return closeTopic(this.replica, name, expectedOffset);
   }
 
   /** The log time before which a topic does not expire; undefined if it has no expiry. */

@@ -9,7 +9,7 @@ import { packTraits } from "../../base/model/record.ts";
 import { TOPIC_END_BYTES } from "../../base/model/topic-end.ts";
 import { untracedHeaders } from "../../base/model/trace-headers.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
-import { choosePartition, noSuchPartition, type Topic } from "../topics/mod.ts";
+import { choosePartition, noSuchPartition, offsetMismatch, type Topic } from "../topics/mod.ts";
 import { Idempotency, type KeyGuard, rememberedBytes } from "./idempotency.ts";
 import { RecordRules, storedTraits } from "./record-rules.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
@@ -186,7 +186,3 @@ export function nextPartition(topic: Spread, key: Uint8Array | undefined): numbe
   topic.rotation = (partition + 1) % topic.partitions;
   return partition;
 }
-
-/** The refusal of a write that expects another offset than the next one. */
-export const offsetMismatch = (expected: number, next: number): Refusal =>
-  refuse("offset_mismatch", `The next offset is ${next}, not ${expected}`, { next_offset: next });

@@ -234,6 +234,8 @@ export class TopicChanges {
     const rule = { ttlMs, maxBytes };
     const configured = this.#commandsFor(blank, partitioner, rule, changes, request.replicas);
     if (!configured.ok) return configured;
+    const forbidden = this.#writerRefusal(request);
+    if (forbidden !== undefined) return fail(forbidden);
     const createdMs = this.#replica.time.now();
     return succeed({
       outcome: { topicId, partitions, created: true, differs: [] },
@@ -244,6 +246,22 @@ export class TopicChanges {
       topicsAdded: 1,
       partitionsAdded: partitions,
     });
+  }
+
+  /** A writer learns of a missing feature level before its first record, not at its closing. And it cannot outlast the retention. */
+  #writerRefusal({ name, settings, writer }: TopicRequest): Refusal | undefined {
+    if (writer === undefined) return undefined;
+    const { ttlMs } = this.#replica.state.ruleAt(undefined, undefined);
+    if (!writer.isAdmin && ttlMs > 0 && Number(settings?.get(EXPIRY) ?? 0) > ttlMs)
+      return refuse(
+        "forbidden",
+        `The token lacks the right admin on ${name}, for an expiry above the retention of all topics, ${ttlMs} ms`,
+      );
+    return endRefusal(
+      this.#replica,
+      { name, mode: "sealed" },
+      "be created with close or partitions",
+    );
   }
 
   #existing(topic: Topic, request: TopicRequest): Decided<CreatedTopic> {

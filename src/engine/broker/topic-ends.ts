@@ -3,14 +3,23 @@
 // A closing is one command, which can share its entry with the topic's last records. The leader refuses records from the moment
 // at which it adds that command (`Topic.refusesRecords`). Readers learn of it when it is applied (`Topic.end`).
 
+import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { putCommand } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
+import { REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../base/model/queue.ts";
 import { TOPIC_END_BYTES, topicEndSet } from "../../base/model/topic-end.ts";
 import type { Replica } from "../replica/mod.ts";
-import { noSuchTopic, recordTotalOf, sumOf, type Topic, UNLIMITED } from "../topics/mod.ts";
+import {
+  noSuchTopic,
+  offsetMismatch,
+  sumOf,
+  type Topic,
+  type TopicsState,
+  UNLIMITED,
+} from "../topics/mod.ts";
 import { defaultLettersOf } from "./queues/dead-letter-topic.ts";
 import { settled } from "./settled.ts";
 
@@ -40,7 +49,8 @@ export function obstacleOf({ state, appliedIndex }: Replica, topic: Topic): stri
     return `takes the dead letters of the work queue ${sender.group} of ${sender.topicName}`;
   // Letters outlast their queue. Only the default topic still shows whose they are.
   for (const letters of [topic, state.byName(defaultLettersOf(name))])
-    if (letters !== undefined && hasLetters(letters)) return `has dead letters in ${letters.name}`;
+    if (letters !== undefined && hasLetters(state, letters))
+      return `has dead letters in ${letters.name}`;
   if (topic.writtenOffset.some((end, partition) => end !== nextOffset[partition]))
     return "has an open transaction";
   return topic.claimedIndex > appliedIndex
@@ -48,10 +58,19 @@ export function obstacleOf({ state, appliedIndex }: Replica, topic: Topic): stri
     : undefined;
 }
 
-const hasLetters = (topic: Topic): boolean =>
-  topic.name.endsWith(defaultLettersOf("")) &&
-  topic.rule.ttlMs === UNLIMITED &&
-  recordTotalOf(topic) > 0;
+const REDRIVE = encodeText(REDRIVE_GROUP);
+
+/** Whether a topic is a default dead-letter topic, and has letters that no redrive has passed or marked. */
+function hasLetters({ groups, queues }: TopicsState, topic: Topic): boolean {
+  if (!topic.name.endsWith(defaultLettersOf("")) || topic.rule.ttlMs !== UNLIMITED) return false;
+  const marks = queues.byName(topic.id, REDRIVEN_QUEUE)?.tracked;
+  return topic.nextOffset.some((end, partition) => {
+    const passed = groups.get(topic.id, partition, REDRIVE) + 1;
+    let offset = Math.max(passed, topic.startOffset[partition] ?? 0);
+    while (offset < end && marks?.find(partition, offset) !== undefined) offset++;
+    return offset < end;
+  });
+}
 
 /** Why a topic cannot be closed now; undefined if it can, or is closed. */
 export function closingRefusal(replica: Replica, topic: Topic): Refusal | undefined {
@@ -80,15 +99,26 @@ export function addClosing({ batcher }: Replica, topic: Topic): void {
   batcher.addCommand((writer) => putCommand(writer, command));
 }
 
-/** Closes a topic without a record. Closing it again changes nothing. */
-export function closeTopic(replica: Replica, name: string): Promise<Result<undefined, Refusal>> {
+/**
+ * Closes a topic without a record. Closing it again changes nothing.
+ * @param expectedOffset The number of records that the topic must have had, in all its partitions.
+ */
+export function closeTopic(
+  replica: Replica,
+  name: string,
+  expectedOffset?: number,
+): Promise<Result<undefined, Refusal>> {
   const { callbacks, gate, state, writes } = replica;
   const answer = (refusal?: Refusal): Promise<Result<undefined, Refusal>> =>
     Promise.resolve(refusal === undefined ? succeed(undefined) : fail(refusal));
   if (gate.refusal !== undefined) return answer(gate.refusal);
   const topic = state.byName(name);
   if (topic === undefined || topic.isBeingDeleted) return answer(noSuchTopic(name));
-  const refusal = closingRefusal(replica, topic);
+  const next = sumOf(topic.reservedOffset);
+  const refusal =
+    (expectedOffset ?? next) === next
+      ? closingRefusal(replica, topic)
+      : offsetMismatch(expectedOffset as number, next);
   if (refusal !== undefined || topic.refusesRecords) return settled(replica, () => answer(refusal));
   writes.together(TOPIC_END_BYTES, () => addClosing(replica, topic));
   return callbacks.wait(writes.openIndex, undefined);

@@ -42,6 +42,7 @@ import {
   LABEL_RULE,
   noSuchPartition,
   noSuchTopic,
+  offsetMismatch,
   type Topic,
   topicClosed,
 } from "../topics/mod.ts";
@@ -56,7 +57,7 @@ import {
   TRANSACTION_SCOPE,
 } from "./idempotency.ts";
 import { casMismatch, type KeyValues, type KvStep } from "./kv/key-values.ts";
-import { nextPartition, offsetMismatch } from "./produce.ts";
+import { nextPartition } from "./produce.ts";
 import type { JobInQueue, Queues } from "./queues/queues.ts";
 import type { RecordRules } from "./record-rules.ts";
 import { type Decided, entryBytesOf, type Schedules } from "./schedules/schedules.ts";

@@ -60,6 +60,7 @@ export {
   NO_ROCKET_KEY,
   noSuchPartition,
   noSuchTopic,
+  offsetMismatch,
   topicClosed,
   wrongMode,
 } from "./topic-refusals.ts";

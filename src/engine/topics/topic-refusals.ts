@@ -31,3 +31,7 @@ export const NO_ROCKET_KEY = refuse(
 /** The error for a request that does not fit a consumer group's mode: cursor group (committed offsets) or work queue. */
 export const wrongMode = (group: string, mode: "a cursor group" | "a work queue"): Refusal =>
   refuse("wrong_group_mode", `Group ${group} is ${mode}`);
+
+/** The refusal of a write that expects another offset than the next one. */
+export const offsetMismatch = (expected: number, next: number): Refusal =>
+  refuse("offset_mismatch", `The next offset is ${next}, not ${expected}`, { next_offset: next });

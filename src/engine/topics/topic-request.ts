@@ -26,6 +26,8 @@ export interface TopicRequest {
   readonly settings?: SettingChanges | undefined;
   /** Defaults for the topic settings that the request omits. Required if `partitions` is omitted. */
   readonly defaults?: TopicDefaults;
+  /** Set if a produce request names the shape of its new topic, or closes it. That needs only the right `write`. */
+  readonly writer?: { readonly isAdmin: boolean } | undefined;
   /** Whether the request to create a topic is refused when the topic exists with other settings. */
   readonly isStrict?: boolean;
   /** Refuses the request unless the topic is `missing`, is `existing`, or exists and is `smaller` than the request asks for. */

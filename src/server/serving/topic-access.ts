@@ -181,15 +181,25 @@ export async function createOnDemand(
     timeoutMs,
     mode,
     shape,
+    writer,
   }: {
     readonly timeoutMs?: number;
     readonly mode?: "sealed";
     readonly shape?: TopicShape | undefined;
+    readonly writer?: TopicRequest["writer"];
   } = {},
 ): Promise<Result<boolean, Refusal>> {
   const defaults = { ...defaultsFor(serving, shape), ...(mode && { mode }) };
+  const { partitions } = newTopicDefaults(serving);
+  if (writer?.isAdmin === false && defaults.partitions > partitions)
+    return fail(
+      refuse(
+        "forbidden",
+        `The token lacks the right admin on ${name}, for more than ${partitions} partitions`,
+      ),
+    );
   const made = await serving.deadlines.bound(
-    serving.broker.createTopic({ name, defaults, settings: settingsOf(shape) }),
+    serving.broker.createTopic({ name, defaults, settings: settingsOf(shape), writer }),
     timeoutMs,
   );
   return made.ok ? succeed(made.value.created) : made;

@@ -156,6 +156,61 @@ test("closing is refused where it would strand something, with its record", asyn
   expect((await close(jobs)).status).toBe(200);
 });
 
+test("a letter that was retried strands nothing", async () => {
+  const jobs = await client.topic(1);
+  await client.call("PUT", `/broker/groups/${jobs}/q`, { body: { mode: "queue" } });
+  await write(jobs, "");
+  const { messages } = (await client.post("/broker/lease", { topic: jobs, group: "q" })).json;
+  const reject = [{ lease: messages[0].lease }];
+  await client.post("/broker/settle", { topic: jobs, group: "q", reject });
+
+  expect((await client.post("/broker/redrive", { from: `${jobs}.dead` })).status).toBe(200);
+  await client.call("DELETE", `/broker/groups/${jobs}/q`);
+
+  expect((await close(jobs)).status).toBe(200);
+});
+
+test("a closing with an expected offset closes only a topic that ends there", async () => {
+  const topic = await client.topic(1);
+  await write(topic, "");
+  const closeAt = (offset) =>
+    client.post(`/broker/topics/${topic}/close?expected_offset=${offset}`, undefined);
+
+  await client.refused(closeAt(0), "offset_mismatch");
+  expect((await write(topic, "")).status).toBe(200);
+  expect([(await closeAt(2)).status, (await closeAt(2)).status]).toEqual([200, 200]);
+  await client.refused(closeAt(1), "offset_mismatch");
+});
+
+test("lines of a topic that must exist are cut off at any end but its closing", async () => {
+  const topic = await client.topic(1);
+  await write(topic, "");
+  const headers = { authorization: "Bearer dev", accept: "application/x-ndjson" };
+  const open = async (query) => {
+    const reply = await fetch(`${node.url}/broker/tail/${topic}?offset=0${query}`, { headers });
+    return {
+      ending: reply.text().then(
+        () => "whole",
+        () => "cut",
+      ),
+    };
+  };
+  const readers = [await open("&existing=1"), await open("")];
+
+  await client.call("DELETE", `/broker/topics/${topic}`);
+
+  expect(await Promise.all(readers.map(({ ending }) => ending))).toEqual(["cut", "whole"]);
+});
+
+test.each(["existing=1", "expire_after_ms=5", "partitions=1", "close=1"])(
+  "ingest refuses %s",
+  async (query) => {
+    const reply = client.post(`/broker/topics/${freshName()}/ingest?${query}`, { a: 1 });
+
+    expect((await client.refused(reply, "invalid_parameter")).message).toMatch(/not offered/);
+  },
+);
+
 test("a topic in memory can neither be closed nor expire", async () => {
   const name = freshName();
   const body = { name, mode: "rocket" };
@@ -277,6 +332,13 @@ test("the retention for all topics leaves a topic that expires whole", async () 
 
   await waitUntil("retention has run", async () => (await countOf("plain")) === 0);
   expect(await countOf("chat")).toBe(1);
+
+  await other.post("/broker/retention", { topic: "*", ttl_ms: 60_000 });
+  const { token } = (await other.post("/auth/token", { access: "write", topics: "w" })).json;
+  const create = (query) => other.post(`/broker/topics/w/produce?${query}`, "v", { token });
+  for (const query of ["expire_after_ms=60001", "partitions=9"])
+    await other.refused(create(query), "forbidden");
+  expect((await create("expire_after_ms=60000&partitions=8")).json.created).toBe(true);
 });
 
 test("a topic restore brings back the closing and the expiry", async () => {

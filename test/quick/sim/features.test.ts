@@ -66,6 +66,8 @@ const DRAWS: Record<string, number> = {
   deletionMarks: cluster.retention,
   groupStarts: cluster.groups,
   topicEnds: cluster.ends,
+  // The limit is drawn low, so seeds have the shared entries of creations and deletions, but few topics.
+  manyTopics: cluster.ends,
   positionOrigins: listeners.live,
   lossyQueues: cluster.queues,
   packedRecordsBound: cluster.bucket,

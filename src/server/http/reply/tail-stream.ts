@@ -36,6 +36,8 @@ export interface TailRequest extends TailShape {
   readonly isStrict: boolean | undefined;
   /** Set if the same request would start elsewhere later, because it names no offset. */
   readonly isRelative: boolean;
+  /** Whether the topic must exist. Its reader takes a stream of lines that ends in order for the whole topic. */
+  readonly isExisting?: boolean | undefined;
   /** Whether a tail of the topic looks for its key only in the partition to which that hashes. */
   readonly isHashed?: boolean | undefined;
 }
@@ -157,10 +159,11 @@ export class TailSource implements StreamSource {
   }
 
   get place(): string | undefined {
-    const { name, partition, form, encoding, isStrict, hasEnd, key, isHashed } = this.#request;
+    const { name, partition, form, encoding, isStrict, hasEnd, key, isHashed, isExisting } =
+      this.#request;
     const topic = this.#topic;
     if (hasEnd || !this.#cold.isEmpty || topic?.refusal !== undefined) return undefined;
-    return `tail ${form} ${encoding} ${isStrict} ${key?.toHex()} ${isHashed} ${partition} ${this.#offsets} ${topic?.id} ${name}`;
+    return `tail ${form} ${encoding} ${isStrict} ${isExisting} ${key?.toHex()} ${isHashed} ${partition} ${this.#offsets} ${topic?.id} ${name}`;
   }
 
   fork(): TailSource {
@@ -338,7 +341,11 @@ export class TailSource implements StreamSource {
   /** @param isUnreadable Whether the next records cannot be read. Lines have no way to say that, but by a cut. */
   end(reason: string, isUnreadable = false): StreamEnd {
     if (this.#request.form !== "events") {
-      const isCut = isUnreadable || (this.#ends !== undefined && !this.#isComplete);
+      const isEarly =
+        this.#ends === undefined
+          ? this.#request.isExisting === true && reason !== CLOSED
+          : !this.#isComplete;
+      const isCut = isUnreadable || isEarly;
       if (isCut)
         this.#services.logger.info("tail_incomplete", { topic: this.#request.name, reason });
       return new StreamEnd(new Uint8Array(0), isCut);

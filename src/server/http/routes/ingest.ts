@@ -72,7 +72,7 @@ const exportDoc = (signal: Signal, items: string): RouteDoc => ({
 
 /** Matches the parameters of `produce` that would change what is stored, if they were not ignored here. */
 const NOT_OFFERED =
-  /[?&](headers|delay_ms|not_before_ms|event_time_ms|tombstone|expected_offset|encoding)=([^&]+)/;
+  /[?&](headers|delay_ms|not_before_ms|event_time_ms|tombstone|expected_offset|encoding|existing|expire_after_ms|partitions|close)=([^&]+)/;
 /** What a request counts besides its body, for its headers and objects. */
 const REQUEST_BYTES = 4096;
 const AGENT_CHARS_MAX = 50;

@@ -81,7 +81,7 @@ class BatchHandler implements WriteHandler {
     if (topic === undefined) {
       const refusal = whyNotCreated(this.#services, name, query, grant.may("write", name));
       if (refusal !== undefined) return refusal;
-      createTopicFor(this.#services, slot, name, again, timeoutMs, query.shape);
+      createTopicFor(this.#services, slot, name, again, timeoutMs, query, grant);
       return "later";
     }
     const differs = query.shape && shapeRefusal(topic, query.shape);

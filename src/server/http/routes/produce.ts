@@ -10,8 +10,8 @@ import { encodeHeaders } from "../../../base/model/record.ts";
 import { noSuchPartition } from "../../../engine/topics/mod.ts";
 import {
   createOnDemand,
+  type Grant,
   shapeRefusal,
-  type TopicShape,
   tooLarge,
   topicRefusal,
   valueBytesMaxOf,
@@ -140,7 +140,7 @@ class ProduceHandler implements WriteHandler {
         whyNotCreated(this.#services, topicName, query, mayCreate) ??
         this.#refusalOfBody(body, request);
       if (refusal !== undefined) return refusal;
-      createTopicFor(this.#services, slot, topicName, again, timeoutMs, query.shape);
+      createTopicFor(this.#services, slot, topicName, again, timeoutMs, query, grant);
       return "later";
     }
     if (query.partition >= topic.partitions) return noSuchPartition(topic, query.partition);
@@ -223,11 +223,13 @@ export function createTopicFor(
   name: string,
   again: () => void,
   timeoutMs: number,
-  shape?: TopicShape,
+  { shape, closes }: ProduceQuery,
+  grant: Grant,
 ): void {
   const { broker, waiters } = services;
   waiters.suspend(slot);
-  createOnDemand(services, name, { timeoutMs, shape }).then(
+  const writer = shape || closes ? { isAdmin: grant.may("full", name) } : undefined;
+  createOnDemand(services, name, { timeoutMs, shape, writer }).then(
     (created) => {
       if (created.ok && created.value) waiters.add(slot, ',"created":true');
       // If the new topic is already being deleted, the next attempt creates it once more.

@@ -191,6 +191,7 @@ async function open(
     hasEnd,
     encoding: encoding === "b64" ? "b64" : "text",
     isStrict: query.strict,
+    isExisting: query.existing,
     key: query.key,
     isHashed: query.key_partition,
     isRelative: !hasEnd && query.offset === undefined && last === undefined,

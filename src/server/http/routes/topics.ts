@@ -31,6 +31,7 @@ import {
   TopicReply,
 } from "../schemas/replies.ts";
 import {
+  CloseTopicQuery,
   CreateTopicBody,
   CreateTopicQuery,
   TopicListQuery,
@@ -107,6 +108,7 @@ const CLOSE: RouteDoc = {
   tag: "topics",
   access: "write",
   params: TopicPath,
+  query: CloseTopicQuery,
   reply: CloseTopicReply,
 };
 
@@ -194,8 +196,12 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       );
     }),
   ),
-  guarded(services, CLOSE, async ({ params: { topic = "" } }) => {
-    const closed = await services.deadlines.bound(services.broker.closeTopic(topic));
+  guarded(services, CLOSE, async ({ request, params: { topic = "" } }) => {
+    const query = checkQuery(CloseTopicQuery, request.url);
+    if (!query.ok) return query;
+    const closed = await services.deadlines.bound(
+      services.broker.closeTopic(topic, query.value.expected_offset),
+    );
     return closed.ok ? succeed(jsonReply({ ok: true, closed: true })) : closed;
   }),
   guarded(services, DELETE, async (call) => {

@@ -358,6 +358,15 @@ export const CreateTopicQuery = v.object({
   if_absent: flag("`1` refuses the request when the topic exists."),
 });
 
+/** URL parameters of a request that closes a topic. */
+export const CloseTopicQuery = v.object({
+  expected_offset: integer(
+    0,
+    SAFE_MAX,
+    "Close only if the next record would get this offset. With several partitions, give the sum of their next offsets.",
+  ),
+});
+
 /** Body of a request that creates a topic. */
 export const CreateTopicBody = v.object({
   name: nameInBody("Name of the topic."),

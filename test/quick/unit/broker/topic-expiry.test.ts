@@ -112,6 +112,8 @@ test("below their feature level, closing and expiry are refused by name", () => 
   const node = SimNode.ready(simDisk(), { featureLevelMax: FEATURE.topicEnds - 1 });
   node.topic("u");
 
-  for (const answer of [create(node), node.broker.closeTopic("u")])
+  const byWriter = node.broker.createTopic({ name: "v", partitions: 1, writer: { isAdmin: true } });
+
+  for (const answer of [create(node), byWriter, node.broker.closeTopic("u")])
     expect(node.wait(answer).error.message).toMatch(/below feature level 10/);
 });

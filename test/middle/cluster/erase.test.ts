@@ -4,6 +4,9 @@ import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { zstdDecompressSync } from "node:zlib";
+import { Kafka, logLevel } from "kafkajs";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { KAFKA_ENV, kafkaPort } from "../../support/kafka.ts";
 import {
   CLUSTER_MS_MAX,
   type Cluster,
@@ -11,7 +14,8 @@ import {
   startCluster,
 } from "../../support/process/cluster.ts";
 import { fill, makeTopic, send, valuesOf } from "../../support/process/cluster-client.ts";
-import { runCommand, SMALL_SEGMENTS } from "../../support/process/node.ts";
+import { runCommand, SMALL_SEGMENTS, startNode } from "../../support/process/node.ts";
+import { call } from "../../support/process/node-client.ts";
 
 const ENV = { ...SMALL_SEGMENTS, RF_COMPRESS_AFTER_MS: "0" };
 const ZSTD_MAGIC = Buffer.from([0x28, 0xb5, 0x2f, 0xfd]);
@@ -132,7 +136,7 @@ test(
     await must(cluster, "DELETE", "/kv/ciphers/ann");
     const failed = await erase(leader, "--timeout", "2s");
     expect(failed.code).not.toBe(0);
-    expect(failed.err).toContain(`${absent.id} is down or out of reach`);
+    expect(failed.err).toContain(`${absent.id} is down or cannot be asked`);
     expect(failed.err).toContain(`${leader.id} waits for ${absent.id} to catch up`);
     expect(foundIn(absent, SECRETS)).toEqual(["secret-deleted"]);
 
@@ -167,6 +171,38 @@ test(
     while (Bun.peek.status(erasing) === "pending") await Promise.all([write(), Bun.sleep(100)]);
     expect(await erasing).toMatchObject({ code: 0 });
     for (const node of cluster.nodes) expect(foundIn(node, SECRETS)).toEqual([]);
+  },
+  CLUSTER_MS_MAX,
+);
+
+test(
+  "waits for an open transaction that a tombstone follows",
+  async () => {
+    const dataDir = testDirectory();
+    await using node = await startNode({ dataDir, env: { ...ENV, ...KAFKA_ENV } });
+    const post = async (path, body) =>
+      expect((await call(node.url, `/broker/topics${path}`, { method: "POST", body })).status).toBe(
+        200,
+      );
+    const settings = { "cleanup.policy": "compact" };
+    await post("", JSON.stringify({ name: "people", partitions: 1, settings }));
+    await post("/people/produce?key=ann", "secret-buried");
+    const brokers = [`127.0.0.1:${await kafkaPort(node)}`];
+    const writer = new Kafka({ brokers, logLevel: logLevel.NOTHING }).producer({
+      transactionalId: "w",
+      idempotent: true,
+    });
+    await using _ = { [Symbol.asyncDispose]: () => writer.disconnect() };
+    await writer.connect();
+    const transaction = await writer.transaction();
+    await transaction.send({ topic: "people", messages: [{ key: "bob", value: "v" }] });
+    await post("/people/produce?key=ann&tombstone=1", "");
+
+    expect((await erase(node, "--timeout", "5s")).err).toContain("an open Kafka transaction");
+    await transaction.commit();
+
+    expect(await erase(node)).toMatchObject({ code: 0 });
+    expect(foundIn({ dataDir }, SECRETS)).toEqual([]);
   },
   CLUSTER_MS_MAX,
 );

@@ -20,6 +20,8 @@ import { KeySchedule, type KeyTiming, type KeyWork } from "./key-schedule.ts";
 export interface KeyRule extends KeyTiming {
   /** The stable end. */
   readonly endOffset: number;
+  /** The end with the records of open transactions, and those behind them. Default: the stable end. */
+  readonly writtenOffset?: number;
   /** Knows at least the aborted offsets below `endOffset` whose records are not deleted or removed. */
   readonly ranges: AbortedOffsets | undefined;
   readonly cleanTo: number;

@@ -1,8 +1,9 @@
-// An operator's erasure of deleted data from the files of one node. It has three stages:
+// An operator's erasure of deleted data from the files of one node. It has four stages:
 //
 // 1. A purge rewrites the files up to an applied entry. It also brings the base up to that entry.
-// 2. A pass of compaction by key removes the records that later ones replace.
-// 3. The files that these have replaced are removed.
+// 2. The transactions that are open in compacted topics end. A tombstone behind one replaces nothing until then.
+// 3. A pass of compaction by key removes the records that later ones replace.
+// 4. The files that these have replaced are removed.
 //
 // Nothing of it is saved. A node that restarts or is re-synced knows of no erasure, and the caller asks again.
 
@@ -39,7 +40,9 @@ export interface ErasureStatus {
 interface Run {
   readonly index: number;
   readonly onDone: () => void;
-  stage: "purge" | "compact" | "remove" | "removing" | "done";
+  stage: "purge" | "settle" | "compact" | "remove" | "removing" | "done";
+  /** By partition key, the offset that the stable end must reach. */
+  ends?: ReadonlyMap<number, number>;
   /** When the next pass of compaction by key may be requested. */
   passMs: number;
   passes: number;
@@ -80,7 +83,9 @@ export class Erasure {
   step(nowMs: number): void {
     const { compressor, jobs, keys, purge } = this.#options;
     const run = this.#run;
-    if (run?.stage === "purge" && purge.isDone) {
+    if (run?.stage === "purge" && purge.isDone) run.stage = "settle";
+    // A requested pass that is running may have begun at an earlier stable end.
+    if (run?.stage === "settle" && this.#isStable(run) && !keys.isHurried) {
       run.stage = "compact";
       // Records may have outlived `min.compaction.lag.ms` since the last pass.
       keys.strictIndex = 0;
@@ -96,6 +101,20 @@ export class Erasure {
     });
   }
 
+  /** Whether the transactions have ended that were open at the first call. */
+  #isStable(run: Run): boolean {
+    const rules = this.#options.keys.rules();
+    if (rules === undefined) return false;
+    run.ends ??= new Map(
+      rules
+        .entries()
+        .flatMap(([key, { endOffset, writtenOffset = 0 }]) =>
+          writtenOffset > endOffset ? [[key, writtenOffset] as const] : [],
+        ),
+    );
+    return run.ends.entries().every(([key, end]) => (rules.get(key)?.endOffset ?? end) >= end);
+  }
+
   /** Requests passes until one has left out no file of the erasure. Returns whether that is so. */
   #compact(run: Run, nowMs: number): boolean {
     const { keys, tuning } = this.#options;
@@ -109,9 +128,10 @@ export class Erasure {
     return false;
   }
 
-  #obstaclesOf({ stage, passes }: Run): readonly Obstacle[] {
+  #obstaclesOf({ stage, passes, ends }: Run): readonly Obstacle[] {
     const { jobs, purge, segments, space } = this.#options;
     if (stage === "purge") return purge.obstacles;
+    if (stage === "settle") return ends?.size ? [{ kind: "transaction" }] : [];
     // After the purge no reader holds these files, so a pass has only two reasons to leave one out.
     if (stage === "compact" && space.isShort) return [{ kind: "disk" }];
     if (stage === "compact" && passes > 1 && segments.all().some(({ isDamaged }) => isDamaged))

@@ -20,9 +20,9 @@ export interface PurgeRequest {
   readonly sparedIndex: () => number;
 }
 
-/** What holds up a purge or an erasure: a reader of entries, a reader of files, lack of space, or a damaged file. */
+/** What holds up a purge or an erasure: a reader of entries, a reader of files, lack of space, a damaged file, or an open transaction. */
 export interface Obstacle {
-  readonly kind: Hold["holder"] | "backup" | "disk" | "damage";
+  readonly kind: Hold["holder"] | "backup" | "disk" | "damage" | "transaction";
   readonly nodeId?: string | undefined;
 }
 

@@ -110,6 +110,7 @@ export class Compaction {
       );
       rules.set(key, {
         endOffset: topic.nextOffset[partition] ?? 0,
+        writtenOffset: topic.writtenOffset[partition] ?? 0,
         ranges: topic.ranges.get(partition),
         cleanTo: marks.cleanTo,
         purgeTo: marks.purgeTo,

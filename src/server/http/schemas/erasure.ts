@@ -18,7 +18,16 @@ export const ErasureReply = v.object({
   waits_for: v.pipe(
     v.array(
       v.object({
-        kind: v.picklist(["follower", "transfer", "bucket", "watch", "backup", "disk", "damage"]),
+        kind: v.picklist([
+          "follower",
+          "transfer",
+          "bucket",
+          "watch",
+          "backup",
+          "disk",
+          "damage",
+          "transaction",
+        ]),
         node_id: v.optional(v.string()),
       }),
     ),

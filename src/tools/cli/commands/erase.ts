@@ -112,7 +112,8 @@ async function askAll(
     } catch (error) {
       if (!(error instanceof NodeUnavailable) || error.refusal["error"] === "forbidden")
         throw error;
-      failures.set(id, error.message);
+      const isOld = error.refusal["error"] === "route_not_found";
+      failures.set(id, isOld ? "Its version cannot erase: upgrade it" : error.message);
     }
   };
   const ownUrls = nodes.map((node) => safeUrlOf(session, node));
@@ -123,7 +124,7 @@ async function askAll(
     if (erasure !== undefined) return { id, erasure, trouble: troubleOf(erasure) };
     const url = ownUrls[i] ?? (nodes.length === 1 ? access.urls[0] : undefined);
     const why = failures.get(id) ?? failures.get(url?.href ?? "") ?? "Add its address to --url";
-    return { id, erasure, trouble: `is down or out of reach (${why})` };
+    return { id, erasure, trouble: `is down or cannot be asked (${why})` };
   });
 }
 
@@ -135,6 +136,7 @@ const OBSTACLES: Readonly<Record<Erasure["waits_for"][number]["kind"], string>> 
   backup: "a backup or a re-sync that reads its old files",
   disk: "free disk space",
   damage: "the repair of a damaged file",
+  transaction: "an open Kafka transaction in a compacted topic",
 };
 
 function troubleOf({ waits_for: obstacles }: Erasure): string | undefined {

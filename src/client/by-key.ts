@@ -2,6 +2,7 @@
 
 import type * as Wire from "../server/http/schemas/reply-types.ts";
 import type { CallOptions, Cluster } from "./cluster.ts";
+import { AyderError } from "./errors.ts";
 import { bytesOf, Message } from "./messages.ts";
 import { optionCheck } from "./options.ts";
 import { queryOf, segmentOf } from "./paths.ts";
@@ -42,7 +43,7 @@ export function keyFilterOf(key: string | Uint8Array | undefined, keyPartition =
   };
 }
 
-/** Yields the records that a key has so far, those of a partition in order. */
+/** Yields the records that a key has so far, those of a partition in order. Fails if the topic is deleted meanwhile. */
 export async function* messagesByKey(
   cluster: Cluster,
   topic: string,
@@ -61,9 +62,21 @@ export async function* messagesByKey(
     strict: 0,
     consistency: "linearizable",
   };
+  const origins = new Set<string>();
+  const onHeaders = (headers: Headers): void =>
+    void origins.add(`${headers.get("ayder-log-id")} ${headers.get("ayder-topic-id")}`);
   for (let offsets: string | undefined; ; ) {
     const path = route + queryOf({ ...always, offsets }) + filter.query;
-    const page = await cluster.json<Wire.InBase64<Wire.TopicRecords>>({ path, ...limits });
+    const page = await cluster.json<Wire.InBase64<Wire.TopicRecords>>({
+      path,
+      onHeaders,
+      ...limits,
+    });
+    if (origins.size > 1)
+      throw new AyderError(
+        "topic_not_found",
+        `Topic ${topic} was deleted or restored during the read`,
+      );
     yield* page.messages.map((wire) => new Message(wire)).filter(filter.has);
     if (!page.truncated) return;
     offsets = Object.entries(page.next_offsets)

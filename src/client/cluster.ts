@@ -82,6 +82,8 @@ export interface Call extends CallOptions {
   readonly isOptional?: boolean | undefined;
   /** Called after an attempt whose outcome is unknown. */
   readonly onUnknownOutcome?: (() => void) | undefined;
+  /** Gets the headers of the reply that `text` or `json` returns. */
+  readonly onHeaders?: ((headers: Headers) => void) | undefined;
   /** Takes over the requests that `text` or `json` gives up. */
   readonly late?: LateReplies | undefined;
 }
@@ -200,6 +202,7 @@ export class Cluster {
     return this.#repeat(call, async (reply, { end }) => {
       const text = await reply.text();
       end();
+      call.onHeaders?.(reply.headers);
       return text;
     });
   }

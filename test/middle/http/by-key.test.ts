@@ -188,6 +188,26 @@ test("a key can be any bytes, and does not start at the group's position", async
   expect(await Array.fromAsync(ayder.messagesByKey("bytes", key))).toHaveLength(1);
 });
 
+test.each([0, 1100])(
+  "a read by key fails if its topic goes, and %d records follow",
+  async (count) => {
+    const [ayder, topic] = [new Ayder({ nodes: [node.url], token: "dev" }), `gone${count}`];
+    const fill = (length) =>
+      write(
+        topic,
+        Array.from({ length }, () => ({ key: "k", value: "v" })),
+      );
+    await fill(1100);
+    const messages = ayder.messagesByKey(topic, "k");
+    await messages.next();
+
+    await ayder.topics.delete(topic);
+    if (count > 0) await fill(count);
+
+    expect(await Array.fromAsync(messages).catch(({ code }) => code)).toBe("topic_not_found");
+  },
+);
+
 test.each([
   ["/broker/consume/t/g?key=ann", "key"],
   ["/broker/consume/t/g/0?key=ann", "key"],

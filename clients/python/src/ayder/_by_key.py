@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 
 from ._cluster import Call, Cluster, query_of, segment_of
+from ._errors import AyderError
 from ._records import Message, Wire
 
 
@@ -34,7 +35,7 @@ async def messages_by_key(
     selected = KeyFilter(key, key_partition)
     # A read from given offsets does not use its group.
     route = f"/broker/consume/{segment_of(topic)}/by-key"
-    offsets = None
+    offsets, origins = None, set()
     while True:
         query = query_of(
             encoding="b64",
@@ -44,7 +45,11 @@ async def messages_by_key(
             strict=0,
             consistency="linearizable",
         )
-        page: Wire = await cluster.send(Call("GET", route + query + selected.query))
+        call = Call("GET", route + query + selected.query)
+        page: Wire = await cluster.send(call)
+        origins.add(tuple(map(call.reply_headers.get, (b"ayder-log-id", b"ayder-topic-id"))))
+        if len(origins) > 1:
+            raise AyderError("topic_not_found", f"{topic} was deleted or restored during the read")
         yield selected.keep([Message(topic, wire) for wire in page["messages"]])
         if not page["truncated"]:
             return

@@ -58,6 +58,8 @@ class Call:
     unsent_until: float = math.inf
     """An earlier deadline, which holds while no attempt can have been stored."""
     may_be_stored: bool = False
+    reply_headers: Mapping[bytes, bytes] = field(default_factory=dict)
+    """Set by `send`."""
     on_given_up: Callable[[asyncio.Future[Response]], None] | None = None
     """Takes over each request that is given up without a reply, which then stays open."""
 
@@ -177,6 +179,7 @@ class Cluster:
     async def send(self, call: Call) -> Any:
         """Makes a call, and returns its JSON reply."""
         _, response = await self._repeat(call, is_stream=False)
+        call.reply_headers = response.headers
         try:
             reply = json.loads(response.content)
         except ValueError:

@@ -170,7 +170,8 @@ async function open(
   if (topic === undefined && last?.isClosed) return nothingMore();
   if (topic === undefined && (hasEnd || query.existing)) return fail(noTopic(path.topic));
   // A stream of events says that it is closed before it stops, if its ids can tell that it has.
-  const knowsEnd = form !== "events" || (last && (last.isClosed || last.tag === undefined));
+  const isBare = last !== undefined && last.tag === undefined && last.position !== FROM_FIRST;
+  const knowsEnd = form !== "events" || isBare || last?.isClosed;
   if (knowsEnd && !hasEnd && !isReplaced && topic && hasEnded(topic, path.partition, offsets))
     return nothingMore();
   // It is told like a client that was connected at the deletion, and then comes back for the first record.

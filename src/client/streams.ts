@@ -109,7 +109,6 @@ async function* chunksOf(
   cancelled: AbortController,
 ): AsyncGenerator<readonly Chunk[], undefined> {
   let id = typeof from === "string" ? from : undefined;
-  let expected = typeof from === "string" ? offsetIn(from) : from;
   const offsets = `0:${id === undefined ? from : 0}`;
   const query = queryOf({ encoding: "b64", existing: 1, strict: 1, offset: -1, offsets });
   const path = `/broker/tail/${segmentOf(topic)}${query}`;
@@ -123,12 +122,9 @@ async function* chunksOf(
         id = next ?? id;
         if (name === "end" && data?.includes("topic_deleted"))
           failure = new AyderError("topic_not_found", `Topic ${topic} was deleted, or has expired`);
-        if (name === "end" && data?.includes('"closed"'))
-          failure = holeIn(topic, expected, offsetIn(id ?? ""));
         if (name === "message" && data !== undefined) {
           const chunk = new Chunk(JSON.parse(data), next ?? "");
-          failure = failureOf(topic, chunk) ?? holeIn(topic, expected, chunk.offset);
-          expected = chunk.offset + 1;
+          failure = failureOf(topic, chunk);
           if (failure === undefined) chunks.push(chunk);
         }
         if (failure !== undefined) break;
@@ -140,18 +136,6 @@ async function* chunksOf(
     forget();
   }
 }
-
-/** The offset of the chunk after an id. */
-const offsetIn = (id: string): number => Number(/^0:(\d+)/.exec(id)?.[1] ?? 0);
-
-/** A tail passes over the records that a repair has given up, but a stream without some of its chunks is another text. */
-const holeIn = (topic: string, expected: number, offset: number): AyderError | undefined =>
-  offset > expected
-    ? new AyderError(
-        "records_missing",
-        `Topic ${topic} lacks the chunks ${expected} to ${offset - 1}`,
-      )
-    : undefined;
 
 function failureOf(topic: string, { headers, id, partition }: Chunk): AyderError | undefined {
   if (FAILED_HEADER in headers)

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from ayder import AsyncAyder, Ayder, AyderError, Record, _chunks, _streams
+from ayder import AsyncAyder, Ayder, AyderError, Record, _streams
 
 
 def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
@@ -36,6 +36,17 @@ def test_a_key_selects_its_records(ayder, name):
     followed.close()
     with pytest.raises(TypeError, match="key must be"):
         ayder.tail(name, key=None)
+
+
+def test_a_read_by_key_fails_if_its_topic_goes_between_two_pages(ayder, name):
+    ayder.produce_many(name, [Record(n, key="bob") for n in range(1100)])
+    messages = ayder.messages_by_key(name, "bob")
+    next(messages)
+
+    ayder.topics.delete(name)
+
+    with pytest.raises(AyderError, match="topic_not_found"):
+        list(messages)
 
 
 def test_a_tail_resumes_with_the_origin_of_its_last_id(ayder, monkeypatch):
@@ -162,22 +173,6 @@ def test_a_stream_whose_source_fails_is_closed_and_says_so(node, name):
         assert (await client.topics.get(name)).is_closed
 
     asyncio.run(run())
-
-
-@pytest.mark.parametrize("offsets", [[0, 2], [0]])
-def test_a_stream_with_a_hole_is_not_whole(ayder, monkeypatch, offsets):
-    async def follow(_cluster, _path, _last_id):
-        for offset in offsets:
-            record = f'{{"partition":0,"offset":{offset},"timestamp_ms":1,"value_b64":""}}'
-            yield [{"id": f"0:{offset + 1}", "data": record}]
-        yield [{"event": "end", "id": "0:3", "data": '{"reason":"closed"}'}]
-
-    monkeypatch.setattr(_chunks, "follow", follow)
-    chunks = ayder.streams.read("t")
-
-    assert next(chunks).offset == 0
-    with pytest.raises(AyderError, match="records_missing"):
-        next(chunks)
 
 
 def test_a_second_writer_without_chunks_closes_nothing(ayder, name):

@@ -248,14 +248,14 @@ export class TopicChanges {
     });
   }
 
-  /** A writer learns of a missing feature level before its first record, not at its closing. And it cannot outlast the retention. */
+  /** A writer learns of a missing feature level before its first record, not at its closing. And only an admin exempts from retention. */
   #writerRefusal({ name, settings, writer }: TopicRequest): Refusal | undefined {
     if (writer === undefined) return undefined;
-    const { ttlMs } = this.#replica.state.ruleAt(undefined, undefined);
-    if (!writer.isAdmin && ttlMs > 0 && Number(settings?.get(EXPIRY) ?? 0) > ttlMs)
+    const { ttlMs, maxBytes } = this.#replica.state.ruleAt(undefined, undefined);
+    if (!writer.isAdmin && settings?.has(EXPIRY) && (ttlMs > 0 || maxBytes > 0))
       return refuse(
         "forbidden",
-        `The token lacks the right admin on ${name}, for an expiry above the retention of all topics, ${ttlMs} ms`,
+        `The token lacks the right admin on ${name}, to give it an expiry, which exempts it from the retention for all topics`,
       );
     return endRefusal(
       this.#replica,

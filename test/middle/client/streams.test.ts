@@ -120,20 +120,6 @@ test("a second writer is refused, and closes nothing", async () => {
   expect(await textsOf(ayder.streams.read(topic))).toEqual(["a", "b"]);
 });
 
-test.each([
-  [[0, 2], 3],
-  [[0], 2],
-])("a stream of the offsets %p that ends at %d is not whole", async (offsets, end) => {
-  const events = offsets.map(
-    (offset) =>
-      `id: 0:${offset + 1}\ndata: {"partition":0,"offset":${offset},"timestamp_ms":1,"value_b64":"YQ=="}\n\n`,
-  );
-  const body = `${events.join("")}id: 0:${end}\nevent: end\ndata: {"reason":"closed"}\n\n`;
-  const repaired = new Ayder({ nodes: [node.url], fetch: async () => new Response(body) });
-
-  expect(await textsOf(repaired.streams.read("t"))).toEqual(["a", "records_missing"]);
-});
-
 test("a deleted topic ends its reader and its writer with an error, and stays deleted", async () => {
   const topic = freshName();
   const writer = (await ayder.streams.create(topic)).getWriter();

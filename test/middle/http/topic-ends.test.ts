@@ -333,11 +333,11 @@ test("the retention for all topics leaves a topic that expires whole", async () 
   await waitUntil("retention has run", async () => (await countOf("plain")) === 0);
   expect(await countOf("chat")).toBe(1);
 
-  await other.post("/broker/retention", { topic: "*", ttl_ms: 60_000 });
   const { token } = (await other.post("/auth/token", { access: "write", topics: "w" })).json;
   const create = (query) => other.post(`/broker/topics/w/produce?${query}`, "v", { token });
-  for (const query of ["expire_after_ms=60001", "partitions=9"])
+  for (const query of ["expire_after_ms=1", "partitions=9"])
     await other.refused(create(query), "forbidden");
+  await other.post("/broker/retention", { topic: "*", ttl_ms: 0 });
   expect((await create("expire_after_ms=60000&partitions=8")).json.created).toBe(true);
 });
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 from base64 import b64encode
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
@@ -128,7 +127,6 @@ async def _chunks(
     cluster: Cluster, topic: str, start: int | str
 ) -> AsyncGenerator[list[Chunk], None]:
     known = start if isinstance(start, str) else None
-    expected = _offset_in(start) if isinstance(start, str) else start
     offsets = f"0:{start if known is None else 0}"
     query = query_of(encoding="b64", existing=1, strict=1, offset=-1, offsets=offsets)
     path = f"/broker/tail/{segment_of(topic)}{query}"
@@ -141,32 +139,15 @@ async def _chunks(
                 name, data = event.get("event", "message"), event.get("data", "")
                 if name == "end" and "topic_deleted" in data:
                     failure = AyderError("topic_not_found", f"{topic} was deleted, or has expired")
-                elif name == "end" and '"closed"' in data:
-                    failure = _hole_in(topic, expected, _offset_in(known or ""))
                 elif name == "message" and data:
                     chunk = Chunk(topic, json.loads(data), event.get("id", ""))
-                    failure = _failure_of(chunk) or _hole_in(topic, expected, chunk.offset)
-                    expected = chunk.offset + 1
-                    if failure is None:
+                    if (failure := _failure_of(chunk)) is None:
                         chunks.append(chunk)
                 if failure:
                     break
             yield chunks
             if failure:
                 raise failure
-
-
-def _offset_in(position: str) -> int:
-    """The offset of the chunk after an id."""
-    found = re.match(r"0:(\d+)", position)
-    return int(found[1]) if found else 0
-
-
-def _hole_in(topic: str, expected: int, offset: int) -> AyderError | None:
-    """A tail passes over the records that a repair has given up, but a stream must be whole."""
-    if offset <= expected:
-        return None
-    return AyderError("records_missing", f"{topic} lacks the chunks {expected} to {offset - 1}")
 
 
 def _failure_of(chunk: Chunk) -> AyderError | None:

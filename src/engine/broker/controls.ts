@@ -91,7 +91,9 @@ export class Controls {
   readonly #limit: SharedLimit;
   /** Queued requests by the owner of their topic. The owners take turns. */
   readonly #queues = new Map<Scope, Waiting[]>();
+  /** The requests that are queued or running, in all and by owner. */
   #queued = 0;
+  readonly #counts = new Map<Scope, number>();
   /** Whether a request runs that must run alone. */
   #isBusy = false;
   /** The topics whose creation or deletion is not applied yet. */
@@ -105,7 +107,7 @@ export class Controls {
       name: "waiting_changes",
       max: limits.waitingMax,
       total: () => this.#queued,
-      parts: () => Array.from(this.#queues, ([owner, queue]) => [owner, queue.length]),
+      parts: () => this.#counts,
     });
   }
 
@@ -126,16 +128,24 @@ export class Controls {
     }
     const queue = this.#queues.get(owner) ?? [];
     this.#queues.set(owner, queue);
-    this.#queued += 1;
+    this.#count(owner, 1);
     const onlyTopic = isOwnTopicOnly ? topic : undefined;
     return new Promise((resolve) => {
-      queue.push({ onlyTopic, run: () => this.#run(evaluate, onlyTopic, resolve) });
+      queue.push({ onlyTopic, run: () => this.#run(evaluate, owner, onlyTopic, resolve) });
       this.#next();
     });
   }
 
+  #count(owner: Scope, change: number): void {
+    const count = (this.#counts.get(owner) ?? 0) + change;
+    if (count === 0) this.#counts.delete(owner);
+    else this.#counts.set(owner, count);
+    this.#queued += change;
+  }
+
   #run<T>(
     evaluate: () => Evaluated<T>,
+    owner: Scope,
     onlyTopic: string | undefined,
     resolve: (outcome: Result<T, Refusal>) => void,
   ): void {
@@ -148,7 +158,7 @@ export class Controls {
     const finish = (outcome?: Result<T, Refusal>): void => {
       if (isChanging) this.#changing.delete(onlyTopic);
       if (onlyTopic === undefined) this.#isBusy = false;
-      this.#queued -= 1;
+      this.#count(owner, -1);
       if (outcome !== undefined) resolve(outcome);
       this.#next();
     };

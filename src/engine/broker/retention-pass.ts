@@ -127,7 +127,7 @@ export class RetentionPass {
     this.#tuning = tuning;
     this.#controls = controls;
     this.#rocket = rocket;
-    this.#agenda = replica.state.newAgenda((topic) => replica.state.mayHaveRule(topic));
+    this.#agenda = replica.state.newAgenda((_topic, _offset, mayHaveRule) => mayHaveRule);
     this.#packed = new PackedRetention(replica, controls, records, tuning);
   }
 

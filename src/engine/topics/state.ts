@@ -76,7 +76,7 @@ import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 type OnResize = (name: string, topics: number, partitions: number) => void;
 
 /** Whether records that begin at an offset of a partition concern an agenda. */
-type WantsRecords = (topic: Topic, baseOffset: number) => boolean;
+type WantsRecords = (topic: Topic, baseOffset: number, mayHaveRule: boolean) => boolean;
 
 /** Most topics have one of a few settings, and share their text and their parsed form. */
 const settingsOf = memoized(TOPICS_TUNING.sharedValuesMax, (text) => ({
@@ -221,7 +221,7 @@ export class TopicsState {
   }
 
   /** False if no retention rule applies to any partition of a topic. */
-  mayHaveRule({ rule, partitionRules }: Topic): boolean {
+  #mayHaveRule({ rule, partitionRules }: Topic): boolean {
     return rule !== NO_RULE || partitionRules.size > 0 || this.#allTopicsRule !== NO_RULE;
   }
 
@@ -257,8 +257,9 @@ export class TopicsState {
     topic.bytesTotal[partition] = (topic.bytesTotal[partition] ?? 0) + bytes;
     if ((topic.reservedOffset[partition] ?? 0) < baseOffset + count)
       topic.reservedOffset[partition] = baseOffset + count;
+    const mayHaveRule = this.#mayHaveRule(topic);
     for (const { agenda, wantsRecords } of this.#agendas)
-      if (wantsRecords(topic, baseOffset)) agenda.wake(topicId);
+      if (wantsRecords(topic, baseOffset, mayHaveRule)) agenda.wake(topicId);
     return topic;
   }
 

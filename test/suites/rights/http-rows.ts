@@ -301,6 +301,10 @@ const CHANGES = [
   row("POST /broker/delete-before", ADMIN, {
     body: ({ topic }) => ({ topic, partition: 0, before_offset: 1 }),
   }),
+  row(`POST ${TOPIC}/close`, WRITE, {
+    query: "expected_offset=999999",
+    passes: ["offset_mismatch"],
+  }),
   row(`DELETE ${GROUP}`, named(ADMIN)),
   row(`DELETE ${GROUP}`, named(ADMIN), { variant: "a queue", ...ofQueue }),
   row(`DELETE ${TOPIC}`, ADMIN, { params: ({ letters }) => ({ topic: letters }) }),

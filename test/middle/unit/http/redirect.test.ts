@@ -118,6 +118,7 @@ describe("every write route", () => {
       "POST /broker/settle",
       "POST /broker/sql",
       "POST /broker/topics",
+      "POST /broker/topics/{topic}/close",
       "POST /broker/topics/{topic}/produce",
       "POST /broker/topics/{topic}/produce-batch",
       "POST /broker/topics/{topic}/produce-encoded",

@@ -81,7 +81,7 @@ test("growth gets the refusal of its own budget, and the rest goes on", async ()
   expect(await grow()).toMatchObject([
     { ...memory, error: "overloaded", setting: "RF_KV_BYTES", limit: "key_bytes" },
     { ...memory, error: "limit_exceeded", setting: "RF_SCHEDULE_BYTES", max: 64 * MIB },
-    { ...memory, error: "limit_exceeded", limit: "topics", max: 10_000 },
+    { ...memory, error: "limit_exceeded", limit: "topics", max: 250_000 },
     { ...memory, error: "limit_exceeded", limit: "queues" },
   ]);
   const others = [

@@ -370,7 +370,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok",
     "ok or notCoordinator",
   ],
-  ["ListGroups", kafka("groups", LIST_GROUPS, {}), CLOSED, "ok", "ok"],
+  ["ListGroups", kafka("groups", LIST_GROUPS, {}), "coordinatorLoading", "ok", "ok"],
   ["DeleteGroups", kafka("bound", DELETE_GROUPS, { groups: ["g"] }), "ok", "ok", "notCoordinator"],
   ["JoinGroup", kafka("join", JOIN_GROUP, JOIN, 3), "ok", "ok", "notCoordinator"],
   [

@@ -37,7 +37,7 @@ async function stalledNode() {
     return answered.promise.then(() => value);
   };
   broker.records.cold = { read: () => later(slices), offsetSince: () => later(0) };
-  [topic.packedEnd[0], topic.packedMs[0]] = [1, Date.now()];
+  [topic.packedEnd, topic.packedMs] = [Float64Array.of(1), Float64Array.of(Date.now())];
   const stop = async (): Promise<void> => {
     bucket.answer();
     await node.stop();

@@ -162,7 +162,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   holes_count_as_lost: [25, /are told of a loss/, ["txn", "retention"]],
   hook_pending_ignored: [2, STORED_AGAIN, ["hooks"]],
   hook_forgotten_early: [5, STORED_AGAIN, ["hooks"]],
-  expiry_not_renewed: [1, /expires early/, ["ends"]],
+  expiry_not_renewed: [20, /expires early/, ["ends"]],
   compressed_not_synced: [14, /lost what nobody took: Cannot find all of/, ["zstd"], restarts],
   compressed_table_unchecked: [3, /does not repair \S+\.zst/, ["zstd"]],
   index_trusted: [

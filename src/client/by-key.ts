@@ -63,10 +63,13 @@ export async function* messagesByKey(
     consistency: "linearizable",
   };
   const origins = new Set<string>();
-  const onHeaders = (headers: Headers): void =>
-    void origins.add(`${headers.get("ayder-log-id")} ${headers.get("ayder-topic-id")}`);
+  const onHeaders = (headers: Headers): void => {
+    const topicId = headers.get("ayder-topic-id");
+    // A node of 0.10.0 names no topic.
+    if (topicId !== null) origins.add(`${headers.get("ayder-log-id")} ${topicId}`);
+  };
   for (let offsets: string | undefined; ; ) {
-    const path = route + queryOf({ ...always, offsets }) + filter.query;
+    const path = route + queryOf({ ...always, offsets, existing: offsets && 1 }) + filter.query;
     const page = await cluster.json<Wire.InBase64<Wire.TopicRecords>>({
       path,
       onHeaders,

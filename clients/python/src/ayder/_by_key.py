@@ -42,12 +42,15 @@ async def messages_by_key(
             limit=1000,
             offset=-1,
             offsets=offsets,
+            existing=offsets and 1,
             strict=0,
             consistency="linearizable",
         )
         call = Call("GET", route + query + selected.query)
         page: Wire = await cluster.send(call)
-        origins.add(tuple(map(call.reply_headers.get, (b"ayder-log-id", b"ayder-topic-id"))))
+        # A node of 0.10.0 names no topic.
+        if topic_id := call.reply_headers.get(b"ayder-topic-id"):
+            origins.add((call.reply_headers.get(b"ayder-log-id"), topic_id))
         if len(origins) > 1:
             raise AyderError("topic_not_found", f"{topic} was deleted or restored during the read")
         yield selected.keep([Message(topic, wire) for wire in page["messages"]])

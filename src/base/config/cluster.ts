@@ -70,7 +70,9 @@ export function clusterOf(
   found: Findings,
 ): ClusterConfig | undefined {
   if (!settings.RF_HA_ENABLED) {
-    noticeUnused(values, found);
+    // Each member would otherwise acknowledge writes to a log of its own.
+    if (!requireSwitch("RF_HA_ENABLED", ["RF_HA_NODES", "RF_HA_NODE_ID"], values, found))
+      noticeUnused(values, found);
     return undefined;
   }
   const problem = (variable: Variable, value: number | string, range: string): void => {
@@ -96,6 +98,7 @@ export function clusterOf(
     problem("RF_HA_ELECTION_TIMEOUT_MS", electionTimeoutMs, range);
   }
   checkConcern(settings, nodes?.length, problem);
+  requireSwitch("RF_HA_TLS", ["RF_HA_TLS_CA", "RF_HA_TLS_CERT", "RF_HA_TLS_KEY"], values, found);
   const tls = tlsOf(settings, input, found);
   const secret = secretOf(settings);
   if (own === undefined || nodes === undefined || found.problems.length > 0) return undefined;
@@ -264,6 +267,20 @@ function noticeOdd(
     const message = `RF_HA_SECRET has fewer than ${SECRET_CHARS_MIN} characters: it can be guessed from a recorded handshake`;
     notices.push({ level: "warn", event: "weak_cluster_secret", fields: { message } });
   }
+}
+
+/** Refuses settings whose switch is not set at all: 0 says that they are unused on purpose. Returns whether it has refused. */
+function requireSwitch(
+  variable: Variable,
+  dependents: readonly Variable[],
+  values: Readonly<Record<string, string>>,
+  { problems }: Findings,
+): boolean {
+  const given = dependents.find((name) => name in values);
+  if (given === undefined || variable in values) return false;
+  const range = `not set, but ${given} is: set it to 1, or to 0 to leave that unused`;
+  problems.push({ variable, value: "", range });
+  return true;
 }
 
 function noticeUnused(values: Readonly<Record<string, string>>, { notices }: Findings): void {

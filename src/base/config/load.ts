@@ -24,7 +24,7 @@ import { SMALL_NODE_BYTES } from "./pool-size.ts";
 import { ConfigSchema, type Settings, specOf, type Variable } from "./schema.ts";
 import { type ConfigInput, readSources } from "./sources.ts";
 import { type NamedFile, tlsProblems } from "./tls.ts";
-import { acceptedTokens, KNOWN_TOKEN, type Token, tokenNotices } from "./tokens.ts";
+import { acceptedTokens, KNOWN_TOKEN, type Token, tokenNotices, tokenProblems } from "./tokens.ts";
 import { type User, usersOf } from "./users.ts";
 import { ANY_HOST, boundHost } from "./wildcard.ts";
 
@@ -236,6 +236,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     filePath,
   };
   problems.push(
+    ...tokenProblems(values["RF_BEARER_TOKENS"] ?? ""),
     ...contradictions(config, values),
     ...tlsProblems({ cert, key }, input.readFile, input.nowMs),
     ...tooMuchMemory(config, memoryBytesForKeys),

@@ -107,7 +107,7 @@ export const ConfigSchema = v.object({
     "--data",
   ),
   RF_BEARER_TOKENS: tokenList(
-    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. A token that follows such topics needs a scope too. The name of a scope, such as `read`, cannot be used as a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`, or that of RF_GENERATE_TOKEN. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
+    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. A token that follows such topics needs a scope too, and so does one of fewer than 16 characters beside a longer one, except `dev`. The name of a scope, such as `read`, and a placeholder, such as `$TOKEN` or `none`, cannot be used as a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`, or that of RF_GENERATE_TOKEN. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
   ),
   RF_USERS: field(
     v.string(),
@@ -339,7 +339,7 @@ export const ConfigSchema = v.object({
   ...BUCKET_FIELDS,
   RF_HA_ENABLED: onOff(
     false,
-    "`1` makes this node a member of a cluster. `RF_HA_NODE_ID` and `RF_HA_NODES` are then required.",
+    "`1` makes this node a member of a cluster. `RF_HA_NODE_ID` and `RF_HA_NODES` are then required. With either of them, this must be set: `0` runs a single node.",
   ),
   RF_HA_NODE_ID: nodeId("The id of this node. It must be one of the ids in `RF_HA_NODES`."),
   RF_HA_NODES: nodeList(
@@ -365,7 +365,7 @@ export const ConfigSchema = v.object({
   ),
   RF_HA_TLS: onOff(
     false,
-    "`1` turns on mutual TLS between nodes. It requires `RF_HA_TLS_CA`, `RF_HA_TLS_CERT` and `RF_HA_TLS_KEY`. Without TLS, nodes authenticate each other with `RF_HA_SECRET`, and their traffic is not encrypted.",
+    "`1` turns on mutual TLS between nodes. It requires `RF_HA_TLS_CA`, `RF_HA_TLS_CERT` and `RF_HA_TLS_KEY`, and a cluster with any of them must set it, if only to `0`. Without TLS, nodes authenticate each other with `RF_HA_SECRET`, and their traffic is not encrypted.",
   ),
   RF_HA_TLS_CA: optionalPath(
     "Certificate of the authority (CA) that signed the certificates of all nodes, PEM.",

@@ -1,9 +1,10 @@
-// Collects settings as text from flags, environment variables and a TOML file, and reports unknown names.
+// Collects settings as text from flags, environment variables and a TOML file, and refuses names that are not understood.
 
 import { nearestOf } from "../lib/text/nearest.ts";
 import { bareValue, UNICODE } from "../lib/text/user-text.ts";
 import { parseAddress } from "./fields.ts";
 import type { ConfigNotice, ConfigProblem, Findings } from "./findings.ts";
+import { isOfService, settingNear } from "./near-names.ts";
 import { ConfigSchema, VARIABLES, type Variable } from "./schema.ts";
 import { meantValue, strayNotices } from "./stray-text.ts";
 import { TABLE_VARIABLES } from "./tables.ts";
@@ -173,8 +174,7 @@ function readToml(path: string, { readFile, exists }: ConfigInput, found: Source
       continue;
     }
     if (!isVariable(variable)) {
-      const section = `The node ignores the section [${key}] of ${path}: settings stand at the top of the file, outside sections`;
-      found.notices.push(unknown(key, variable, path, isTable ? section : undefined));
+      found.problems.push(unknownInFile(key, variable, path, isTable));
       continue;
     }
     if (variable in values)
@@ -199,19 +199,29 @@ function readToml(path: string, { readFile, exists }: ConfigInput, found: Source
 function readEnvironment(env: ConfigInput["env"], found: Sources): Values {
   const values: Values = {};
   for (const [name, value] of Object.entries(env)) {
-    if (value === undefined) continue;
-    // A misspelt name is reported and not obeyed: it could move a running node to another data directory.
-    const meant = name.replace(/^\W*(export\s+)?/, "").trim();
+    if (value === undefined || isOfService(name, value)) continue;
     if (isVariable(name)) values[name] = value;
-    else if (name === COMPAT_REMOVED.variable) {
-      if (bareValue(value) !== "") found.problems.push(COMPAT_REMOVED);
-    } else if (meant !== name && isVariable(meant)) {
-      const message = `The node ignores ${meant} in environment, because its name has a byte order mark, a space or other characters around it`;
-      found.notices.push(unknown(name, meant, "environment", message));
-    } else if (name.startsWith("RF_") || (/^rf_/i.test(name) && isVariable(name.toUpperCase())))
-      found.notices.push(unknown(name, name.toUpperCase(), "environment"));
+    else if (bareValue(value) !== "") judgeUnknown(name, found);
   }
   return values;
+}
+
+/** A misspelt name is refused and not obeyed: that could move a node to another data directory. */
+function judgeUnknown(name: string, { problems, notices }: Sources): void {
+  const bare = name.replace(/^\W*(export\s+)?/, "").trim();
+  const upper = bare.toUpperCase();
+  const near = upper.startsWith("RF_") ? settingNear(upper) : undefined;
+  if (name === COMPAT_REMOVED.variable) problems.push(COMPAT_REMOVED);
+  else if (isVariable(bare)) {
+    const range = "written without a byte order mark, a space or other characters around its name";
+    problems.push({ variable: bare, value: "", range });
+  } else if (near !== undefined) {
+    const range = `corrected or removed: no setting has this name, and the nearest is ${near}`;
+    problems.push({ variable: bare, value: "", range });
+  } else if (name.startsWith("RF_")) {
+    const message = `The node ignores the variable ${name}, which is none of its settings`;
+    notices.push({ level: "warn", event: "unknown_variable", fields: { variable: name, message } });
+  }
 }
 
 const isVariable = (name: string): boolean => Object.hasOwn(ConfigSchema.entries, name);
@@ -222,12 +232,18 @@ const misread = (message: string): ConfigNotice => ({
   fields: { message },
 });
 
-function unknown(name: string, variable: string, source: string, why?: string): ConfigNotice {
-  const nearest = nearestOf(variable, VARIABLES);
-  const message = why ?? `Unknown setting ${name} in ${source}. Did you mean ${nearest}?`;
-  return {
-    level: "warn",
-    event: "unknown_variable",
-    fields: { variable: name, source, nearest, message },
-  };
+function unknownInFile(
+  key: string,
+  variable: string,
+  path: string,
+  isTable: boolean,
+): ConfigProblem {
+  const near = settingNear(variable);
+  const nearest = (near ?? nearestOf(variable, VARIABLES)).replace(/^RF_/, "").toLowerCase();
+  const hint =
+    isTable && !TABLE_VARIABLES.has(near ?? "")
+      ? "settings stand at the top of the file, outside sections"
+      : `no setting has this name, and the nearest is ${nearest}`;
+  const range = `corrected or removed in ${path}: ${hint}`;
+  return { variable: isTable ? `[${key}]` : key, value: "", range };
 }

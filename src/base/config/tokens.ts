@@ -5,7 +5,7 @@
 
 import { fail, type Result, succeed } from "../lib/result.ts";
 import { bareValue } from "../lib/text/user-text.ts";
-import type { ConfigNotice } from "./findings.ts";
+import type { ConfigNotice, ConfigProblem } from "./findings.ts";
 
 /** What a token permits; each level includes the one before it. */
 type Access = "read" | "write" | "full";
@@ -79,7 +79,7 @@ export function parseTokens(text: string): Result<readonly Token[], string> {
     if (tokens.some(({ secret }) => secret === token.value.secret))
       return fail(`${place} is a duplicate`);
     const { secret, rate } = token.value;
-    const hasScope = written.words.length > (rate === undefined ? 1 : 2);
+    const hasScope = namesScope(written);
     if (isInTopics && !hasScope && LIKE_TOPICS.test(secret))
       return fail(
         `${place} follows the topics of a scope, and would have full access: join topics with +, as in token@read=orders+payments, or add @admin if it is a token`,
@@ -89,6 +89,36 @@ export function parseTokens(text: string): Result<readonly Token[], string> {
     tokens.push(token.value);
   }
   return succeed(tokens);
+}
+
+const namesScope = ({ words }: Written): boolean => /^\D/.test(words[1] ?? "");
+
+/** What a template or a script leaves in place of a secret, and words that are meant to turn tokens off. */
+const PLACEHOLDER =
+  /^(\$[A-Z_]+\d?|\$\{\w+\}?|\$\(.+\)|\{\{.+\}\}|<[\w-]+>|undefined|null|[Nn]one|[Tt]rue|[Ff]alse|off)$/;
+
+/** Finds the words of a valid list that are evidently not meant as tokens. No problem contains a token. */
+export function tokenProblems(text: string): readonly ConfigProblem[] {
+  const all = parts(unquotedList(text));
+  const hasLong = all.some(({ words: [secret = ""] }) => secret.length >= SECRET_CHARS_MIN);
+  const slipOf = (written: Written, before: Written | undefined): string | undefined => {
+    const [secret = ""] = written.words;
+    if (PLACEHOLDER.test(secret))
+      return "is a placeholder, such as a variable that no shell has expanded, and anyone can guess it";
+    if (secret.length >= SECRET_CHARS_MIN || secret === KNOWN_TOKEN || namesScope(written))
+      return undefined;
+    if (NUMBER.test(secret) && (before?.words.length ?? 0) > 1)
+      return "is a short number, and would have full access: write a rate as in token@10:20, or add @admin if it is a token";
+    return hasLong
+      ? "is a short word beside a long secret, and would have full access: tokens have no names, and topics follow a scope, as in token@read=orders. Remove it, or add @admin if it is a token"
+      : undefined;
+  };
+  return all.flatMap((written, i) => {
+    const slip = slipOf(written, all[i - 1]);
+    if (slip === undefined) return [];
+    const range = `a list of secrets (token ${i + 1} ${slip})`;
+    return [{ variable: "RF_BEARER_TOKENS", value: "(not shown)", range }];
+  });
 }
 
 /** A list of tokens without the quotes around it, or around its tokens. */

@@ -89,7 +89,7 @@ export class KeptNode {
       const { event, level = "error", url = "", advertised = "" } = fieldsOf(line);
       if (event === "kafka_listening") kafka ||= advertised;
       else if (event === "started") started({ url, kafka });
-      // The node only warns of a misspelt setting, and nobody reads its log.
+      // The node only warns of a name that is far from its settings, and nobody reads its log.
       else if (event === "unknown_variable") fail(line);
       else if (level === "error" && this.#causes.push(line) > CAUSES_MAX) this.#causes.shift();
     });

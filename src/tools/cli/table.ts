@@ -396,7 +396,7 @@ export const COMMANDS = {
     summary:
       "Check flags, environment variables and the configuration file, and report all problems.",
     details:
-      "The command also prints the warnings that a node would log, for example about an unknown variable. With --json it prints the lists problems and notices.",
+      "The command also prints the warnings that a node would log, for example about a short token. With --json it prints the lists problems and notices.",
     arguments: [],
     options: { json: JSON_OPTION },
     takesSettings: true,

@@ -107,7 +107,7 @@ class Node:
                     self.url = fields["url"]
                 elif event == "unknown_variable" or fields.get("level", "error") == "error":
                     self._causes.append(line.decode(errors="replace").rstrip())
-                # The node only warns of a misspelt setting, and nobody reads its log.
+                # The node only warns of a name far from its settings, and nobody reads its log.
                 if event in ("started", "unknown_variable"):
                     self._decided.set()
         self._decided.set()

@@ -5,15 +5,13 @@ import { checkConfig } from "../../../../src/tools/cli/check-config.ts";
 import { parseArguments, partArguments } from "../../../../src/tools/cli/parse.ts";
 import { recordedOutput } from "../../../support/process/output.ts";
 
-const TYPO = { RF_DATA_DIRR: "/data", RF_BEARER_TOKENS: "a-token-that-is-long-enough" };
+const FOREIGN = { RF_COLOUR: "red", RF_BEARER_TOKENS: "a-token-that-is-long-enough" };
 const NOTICE = {
   level: "warn",
   event: "unknown_variable",
   fields: {
-    variable: "RF_DATA_DIRR",
-    source: "environment",
-    nearest: "RF_DATA_DIR",
-    message: "Unknown setting RF_DATA_DIRR in environment. Did you mean RF_DATA_DIR?",
+    variable: "RF_COLOUR",
+    message: "The node ignores the variable RF_COLOUR, which is none of its settings",
   },
 };
 
@@ -28,11 +26,11 @@ async function check(env: Record<string, string>, ...argv: string[]) {
 }
 
 test("a valid configuration is printed with its warnings", async () => {
-  expect(await check(TYPO)).toMatchObject({
+  expect(await check(FOREIGN)).toMatchObject({
     code: 0,
     printed: [
       "The configuration is valid",
-      "Warning: Unknown setting RF_DATA_DIRR in environment. Did you mean RF_DATA_DIR?",
+      "Warning: The node ignores the variable RF_COLOUR, which is none of its settings",
     ],
     complaints: [],
   });
@@ -48,23 +46,32 @@ test("a valid configuration is printed with its warnings", async () => {
 });
 
 test("an invalid configuration is reported with its problems first, then its warnings", async () => {
-  expect(await check({ ...TYPO, RF_DISK: "tape" })).toMatchObject({
+  expect(await check({ ...FOREIGN, RF_DISK: "tape" })).toMatchObject({
     code: 64,
     printed: [],
     complaints: [
       "RF_DISK=tape: must be auto, uring or worker",
-      "Warning: Unknown setting RF_DATA_DIRR in environment. Did you mean RF_DATA_DIR?",
+      "Warning: The node ignores the variable RF_COLOUR, which is none of its settings",
+    ],
+  });
+});
+
+test("a misspelt variable fails the check", async () => {
+  expect(await check({ RF_DATADIR: "/data" })).toMatchObject({
+    code: 64,
+    complaints: [
+      "RF_DATADIR: must be corrected or removed: no setting has this name, and the nearest is RF_DATA_DIR",
     ],
   });
 });
 
 test("settings that contradict each other are reported", async () => {
-  const { complaints } = await check({ RF_TLS_CERT: "/gone", RF_DATA_DIRR: "/data" });
+  const { complaints } = await check({ RF_TLS_CERT: "/gone", RF_COLOUR: "red" });
 
   expect(complaints[0]).toBe(
     "RF_TLS_KEY: not set, but RF_TLS_CERT requires it\nRF_TLS_CERT=/gone: must be a path to a readable file in UTF-8, or UTF-16 with a byte order mark",
   );
-  expect(complaints[1]).toContain("RF_DATA_DIRR");
+  expect(complaints[1]).toContain("RF_COLOUR");
   expect(complaints[2]).toContain("The publicly known token dev is valid");
 });
 
@@ -73,14 +80,14 @@ test("a cluster without a secret is reported", async () => {
     RF_HA_ENABLED: "1",
     RF_HA_NODE_ID: "node1",
     RF_HA_NODES: "node1:10.0.0.1:7000",
-    RF_HA_NODE: "1",
+    RF_COLOUR: "red",
   };
 
   const { code, complaints } = await check(env);
 
   expect(code).toBe(7);
   expect(complaints[0]).toContain("RF_HA_SECRET");
-  expect(complaints[1]).toContain("Did you mean RF_HA_NODES?");
+  expect(complaints[1]).toContain("RF_COLOUR");
   expect(JSON.parse((await check(env, "--json")).printed[0] ?? "")).toMatchObject({
     ok: false,
     error: "insecure_cluster",
@@ -89,12 +96,12 @@ test("a cluster without a secret is reported", async () => {
 });
 
 test("with --json, problems and warnings are lists", async () => {
-  expect(await check(TYPO, "--json")).toMatchObject({
+  expect(await check(FOREIGN, "--json")).toMatchObject({
     code: 0,
     printed: [JSON.stringify({ ok: true, notices: [NOTICE] })],
     complaints: [],
   });
-  const { code, printed } = await check({ ...TYPO, RF_DISK: "tape" }, "--json");
+  const { code, printed } = await check({ ...FOREIGN, RF_DISK: "tape" }, "--json");
   expect(code).toBe(64);
   expect(JSON.parse(printed[0] ?? "")).toEqual({
     ok: false,

@@ -85,8 +85,6 @@ test.each([
   [{ RF_DATA_DIR: "store # the log" }, "comment"],
   [{ RF_DATA_DIR: "store\rRF_HA_SECRET=hush" }, '"store\\r…"'],
   [{ RF_DATA_DIR: "~/store" }, "no shell"],
-  [{ "\ufeffRF_DATA_DIR": "store" }, "byte order mark"],
-  [{ rf_data_dir: "store" }, "Did you mean RF_DATA_DIR"],
 ])("%j gets a warning", (env, cause) => {
   expect(load(env).warnings).toContain(cause);
 });
@@ -180,8 +178,7 @@ test.each([
   expect(loadFile(content).problems).toMatch(cause);
 });
 
-test("a section and a repeated setting get a warning, and data under the name of a table stays in use", () => {
-  expect(loadFile("[server]\nport = 1").warnings).toContain("ignores the section [server]");
+test("a repeated setting gets a warning, and data under the name of a table stays in use", () => {
   expect(loadFile("disk = 'auto'\nrf_disk = 'worker'").warnings).toContain("RF_DISK twice");
   expect(loadFile("[data_dir]", { exists: () => true }).config?.dataDir).toBe("[object Object]");
 });

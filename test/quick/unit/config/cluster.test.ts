@@ -76,11 +76,11 @@ test("a node id and a list of nodes are enough for a cluster; all other settings
   expect(Object.isFrozen(cluster)).toBe(true);
 });
 
-test("without RF_HA_ENABLED there is no cluster, and a warning names the unused settings", () => {
+test("with RF_HA_ENABLED=0 there is no cluster, and a warning names the unused settings", () => {
   expect(load({}).ok && load({})).toMatchObject({ value: { config: { cluster: undefined } } });
   expect(noticesOf({})).toEqual([]);
   expect(noticesOf({ RF_HA_ENABLED: "0" })).toEqual([]);
-  expect(noticesOf({ RF_HA_SECRET: "hush", RF_HA_NODE_ID: "a" })).toEqual([
+  expect(noticesOf({ RF_HA_ENABLED: "0", RF_HA_SECRET: "hush", RF_HA_NODE_ID: "a" })).toEqual([
     {
       level: "warn",
       event: "cluster_settings_unused",

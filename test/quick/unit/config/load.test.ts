@@ -123,7 +123,7 @@ test("the value of an unknown flag is not shown, because it can be a secret", ()
 });
 
 test("a warning about short tokens contains their positions and not the tokens", () => {
-  const env = { RF_BEARER_TOKENS: "hush@read:a-token-that-is-long-enough,hushhush" };
+  const env = { RF_BEARER_TOKENS: "hush@read:a-token-that-is-long-enough,hushhush@admin" };
 
   const notices = noticesOf({ env });
 
@@ -202,19 +202,6 @@ test("an error about tokens does not contain them", () => {
   const problems = problemsOf({ env: { RF_BEARER_TOKENS: "hush@1:2:3:4" } });
 
   expect(JSON.stringify(problems)).not.toContain("hush");
-});
-
-test("a warning about an unknown variable suggests the most similar name", () => {
-  const env = { RF_SEGMENT_BYTE: "1", RF_HA_NODE: "x", HOME: "/root" };
-
-  const notices = noticesOf({ env }).filter(({ event }) => event === "unknown_variable");
-
-  expect(
-    notices.map(({ level, fields: { variable, nearest } }) => [level, variable, nearest]),
-  ).toEqual([
-    ["warn", "RF_SEGMENT_BYTE", "RF_SEGMENT_BYTES"],
-    ["warn", "RF_HA_NODE", "RF_HA_NODES"],
-  ]);
 });
 
 test("the variables of clusters, keys and rocket topics are not reported as unknown", () => {

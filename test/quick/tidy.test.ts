@@ -187,13 +187,15 @@ describe("services", () => {
     expect(found.sort()).toEqual(FORMAT_LIMITS.toSorted());
   });
 
-  test("only io/ffi-* and the binding of DuckDB import bun:ffi, and only config and the program's surroundings read the environment", async () => {
+  test("only io/ffi-*, the look-up of socket owners and the binding of DuckDB import bun:ffi, and only config and the program's surroundings read the environment", async () => {
     const wrong: string[] = [];
     for (const file of await filesOf("**/*.ts", "src")) {
       const code = codeOf(await textOf(join("src", file)));
       if (
         code.includes('"bun:ffi"') &&
-        !/^adapters\/io\/ffi-|^query\/runner\/child\/sql\/(?:duckdb|vectors)/.test(file)
+        !/^adapters\/io\/ffi-|^base\/lib\/runtime\/socket-owners|^query\/runner\/child\/sql\/(?:duckdb|vectors)/.test(
+          file,
+        )
       )
         wrong.push(`${file}: bun:ffi`);
       if (

@@ -109,6 +109,8 @@ export interface Config {
   /** Whether the node's metrics, which have names of topics and groups, need no token; and whether the cluster's need none. */
   readonly isMetricsOpen: boolean;
   readonly isHaMetricsOpen: boolean;
+  /** Whether the node's metrics are open only because the token `dev` is valid, and so only to those who may use it. */
+  readonly isMetricsOpenByToken: boolean;
   readonly isDocsOpen: boolean;
   readonly docsUrl: string;
   /** Whether the node stops when its standard input is closed. */
@@ -228,6 +230,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     tls: cert && key && { certPath: cert.path, keyPath: key.path },
     isMetricsOpen: settings.RF_METRICS_OPEN ?? hasKnownToken,
     isHaMetricsOpen: settings.RF_METRICS_OPEN ?? true,
+    isMetricsOpenByToken: hasKnownToken && settings.RF_METRICS_OPEN === undefined,
     isDocsOpen: settings.RF_DOCS_OPEN,
     docsUrl: settings.RF_DOCS_URL,
     stopsWithInput: settings.RF_STOP_WITH_STDIN,

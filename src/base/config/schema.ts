@@ -128,7 +128,7 @@ export const ConfigSchema = v.object({
   ),
   RF_HTTP_INSECURE: onOff(
     false,
-    "`1` allows a node to listen on a network address, and to serve the clients of a proxy, although the publicly known token `dev` is valid. This is meant for containers: publish the port on 127.0.0.1 only.",
+    "`1` allows a node to listen on a network address, and to serve system accounts and the clients of a proxy, although the publicly known token `dev` is valid. This is meant for containers: publish the port on 127.0.0.1 only.",
   ),
   RF_GENERATE_TOKEN: onOffAlways(
     "`1`: a single node on a network address, without tokens, users or RF_HTTP_INSECURE, [generates a token](../operating/deploy.md#the-generated-token) instead of refusing to start. The container images set this. `always`: so does a node on loopback, as after a new install of the Debian package.",
@@ -272,7 +272,7 @@ export const ConfigSchema = v.object({
   ),
   RF_METRICS_OPEN: onOff(
     undefined,
-    "`1`: no metrics need a token, although they name topics, groups and queues. `0`: all need one. Default: `/metrics_ha` needs none, and `/metrics` and `/metrics_all` need one unless the token `dev` is valid.",
+    "`1`: no metrics need a token, although they name topics, groups and queues. `0`: all need one. Default: `/metrics_ha` needs none, and `/metrics` and `/metrics_all` need one unless the client may use the token `dev`.",
   ),
   RF_DOCS_OPEN: onOff(
     true,

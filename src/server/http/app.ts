@@ -66,14 +66,21 @@ function paramsOf({ segments }: RoutePath, pathname: string): Params {
 /** Paths that accept any `Host` header: load balancers and tunnels request them, and no token gives access to data there. */
 const PATHS_FOR_ANY_HOST = ["/health", "/ready", "/hooks/:name"];
 
+/** Paths that by default need no token while `dev` is valid. */
+const METRICS_PATHS = ["/metrics", "/metrics_all"];
+
 /** Creates the Elysia app with every HTTP route, and a handler for all other requests. */
 export function createApp(services: HttpServices, routes: readonly Route[]): App {
-  const { corsOrigins } = services.config;
+  const { corsOrigins, isMetricsOpenByToken } = services.config;
   /** Serves a route. A node with a publicly known token first checks where the request comes from. */
   const serve = (route: Route, request: Request, params: Params): Response | Promise<Response> => {
     const refusal = PATHS_FOR_ANY_HOST.includes(route.path)
       ? undefined
-      : foreignRefusal(services, request);
+      : foreignRefusal(
+          services,
+          request,
+          isMetricsOpenByToken && METRICS_PATHS.includes(route.path),
+        );
     const reply =
       refusal === undefined
         ? route.serve(request, params)

@@ -16,10 +16,14 @@ const CLIENT_HEADERS = [
 ];
 const CURE = "set RF_BEARER_TOKENS to tokens of your own";
 
-/** While the token `dev` is valid, refuses a request that comes from elsewhere; undefined when it may pass. */
+/**
+ * While the token `dev` is valid, refuses a request that comes from elsewhere; undefined when it may pass.
+ * @param isOpenByToken Whether the route needs no token only because `dev` is valid.
+ */
 export function foreignRefusal(
-  { config, authority }: Pick<WriteServices, "config" | "authority">,
+  { config, authority, peerAccount }: Pick<WriteServices, "config" | "authority" | "peerAccount">,
   request: Request,
+  isOpenByToken = false,
 ): Refusal | undefined {
   if (!config.hasKnownToken) return undefined;
   const { headers } = request;
@@ -30,14 +34,24 @@ export function foreignRefusal(
       "forbidden",
       `The token dev works for requests to localhost only, not to ${host.slice(0, 200)}: ${CURE}`,
     );
-  const client = config.isInsecure ? undefined : remoteClientIn(headers);
-  if (client === undefined) return undefined;
-  const mayUseIt =
+  if (config.isInsecure) return undefined;
+  const client = remoteClientIn(headers);
+  const account = client === undefined ? peerAccount(request) : undefined;
+  if (client === undefined && account === undefined) return undefined;
+  const isSent =
     authority.mayBeKnown(headers.get("authorization")) || request.url.includes("access_token=");
-  if (!mayUseIt) return undefined;
+  const isImplied = isOpenByToken && authority.grant(headers.get("authorization")) === undefined;
+  if (!isSent && !isImplied) return undefined;
+  const who =
+    client === undefined
+      ? `the system account ${account?.slice(0, 20)}, which may be a proxy`
+      : `a proxy's client ${client.slice(0, 200)}`;
+  const cure = account === undefined ? CURE : `${CURE}, or RF_HTTP_INSECURE=1 if it is none`;
   return refuse(
     "forbidden",
-    `The token dev works on this machine only, not for a proxy's client ${client.slice(0, 200)}: ${CURE}`,
+    isSent
+      ? `The token dev works on this machine only, not for ${who}: ${cure}`
+      : `Metrics need a token other than dev for ${who}: ${CURE}, or RF_METRICS_OPEN=1`,
   );
 }
 

@@ -25,7 +25,7 @@ export function noteRecords(
 
 /** The writes that a refusal ends: none for a conflict, which is an answer, and none without a valid token. */
 export function refusedWritesOf(
-  services: Pick<WriteServices, "config" | "authority">,
+  services: Pick<WriteServices, "config" | "authority" | "peerAccount">,
   request: Request,
   { code, message }: Refusal,
 ): readonly RefusedWrites[] {

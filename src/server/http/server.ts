@@ -31,6 +31,7 @@ import { asReceived } from "./exact-path.ts";
 import { Forwarder } from "./forward/forwarder.ts";
 import { Rerouter } from "./forward/rerouter.ts";
 import { listen, MOVED_ON_MS, type ServedTls, sendOn, stopServers } from "./listen.ts";
+import { type PeerAccount, peerAccounts } from "./peer-account.ts";
 import { refusedWritesOf } from "./refused-writes.ts";
 import { allRoutes } from "./routes.ts";
 import type { HttpServices } from "./services.ts";
@@ -75,6 +76,7 @@ function waysToLeader(
 /** Creates the error replies, which also report failed logins and refused writes. */
 function errorRepliesOf(
   serving: Serving,
+  peerAccount: PeerAccount,
   addressOf: (request: Request) => string | undefined,
 ): ErrorReplies {
   const { cluster, docsUrl, generatedTokenPath } = serving.config;
@@ -85,7 +87,8 @@ function errorRepliesOf(
     generatedTokenPath,
   );
   errors.onRefused = (request, refusal) => {
-    for (const writes of refusedWritesOf(serving, request, refusal))
+    const { config, authority } = serving;
+    for (const writes of refusedWritesOf({ config, authority, peerAccount }, request, refusal))
       serving.refusals.refused(writes);
   };
   return errors;
@@ -131,8 +134,10 @@ export class HttpServer implements NodeListener {
     this.#logger = logger;
     this.#every = every;
     this.#findListener = findListener ?? (() => undefined);
+    const peerAccount = peerAccounts(config, () => this.#first);
     const errors = errorRepliesOf(
       serving,
+      peerAccount,
       (request) => this.#first?.requestIP(asReceived(request))?.address,
     );
     const sendContinue = (request: Request): void => {
@@ -163,6 +168,7 @@ export class HttpServer implements NodeListener {
         return serving.authority;
       },
       ...(cluster ? waysToLeader(serving, { ...forwarding, wayTo }) : NO_WAYS),
+      peerAccount,
       restingFeeds: new Map(),
       stats: new HttpStats(trace ?? new LoopTrace()),
       waiters: new Waiters({ shares: serving.shares, alarms, errors, completions }),

@@ -10,6 +10,7 @@ import type { BodyServices } from "./body/read-body.ts";
 import type { ErrorReplies } from "./errors.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
 import type { Rerouter } from "./forward/rerouter.ts";
+import type { PeerAccount } from "./peer-account.ts";
 import type { FeedServices } from "./reply/feed.ts";
 import type { HttpStats } from "./stats.ts";
 import type { Waiters } from "./waiters.ts";
@@ -32,6 +33,7 @@ export type WriteServices = Pick<
   | "authority"
   | "audit"
   | "errors"
+  | "peerAccount"
   | "rerouter"
   | "sendContinue"
   | "stats"
@@ -66,6 +68,7 @@ export interface HttpServices extends ServingDependencies, BodyServices, FeedSer
   readonly peers?: () => ReturnType<NodeProbe["cluster"]>["peers"] | undefined;
   readonly monitor: Monitor;
   readonly errors: ErrorReplies;
+  readonly peerAccount: PeerAccount;
   /** Forwards writes to the leader. Undefined on a single node. */
   readonly forwarder: Forwarder | undefined;
   /** Undefined on a single node. That of an HTTP thread passes the request to the main thread. */

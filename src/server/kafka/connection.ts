@@ -19,7 +19,8 @@
 
 import type { Socket } from "bun";
 import { limits } from "../../base/config/mod.ts";
-import { plainAddress } from "../../base/lib/text/loopback.ts";
+import { systemAccountOf } from "../../base/lib/runtime/socket-owners.ts";
+import { isLoopback, plainAddress } from "../../base/lib/text/loopback.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import {
   type Account,
@@ -45,7 +46,7 @@ import { PRODUCE } from "./produce.ts";
 import { decodeRequest, encodeReply } from "./protocol.ts";
 import type { RequestMemory } from "./request-memory.ts";
 import type { Seats } from "./seats.ts";
-import { Session } from "./session.ts";
+import { notForAccount, Session } from "./session.ts";
 import { Dismissed } from "./stats.ts";
 import * as tuning from "./tuning.ts";
 import { bytes as bytesField } from "./wire/fields.ts";
@@ -145,7 +146,13 @@ export class Connection implements Line {
     this.#socket = socket;
     this.shared = owner;
     this.clientHost = plainAddress(socket.remoteAddress ?? "");
-    this.session = new Session(owner.serving, owner.stats, this.clientHost);
+    const { hasKnownToken, isInsecure } = owner.serving.config;
+    const client = { address: this.clientHost, port: socket.remotePort };
+    const account =
+      hasKnownToken && !isInsecure && isLoopback(client.address)
+        ? systemAccountOf(client, socket.localAddress, socket.localPort)
+        : undefined;
+    this.session = new Session(owner.serving, owner.stats, this.clientHost, account);
   }
 
   get isClosed(): boolean {
@@ -332,7 +339,9 @@ export class Connection implements Line {
         ? new Dismissed("token_invalid", "The client has not renewed its token in time")
         : new Dismissed(
             "unauthenticated",
-            `${api.name} needs a login, such as SASL PLAIN with a valid token as the password`,
+            session.systemAccount === undefined
+              ? `${api.name} needs a login, such as SASL PLAIN with a valid token as the password`
+              : `${api.name} needs a login. ${notForAccount(session.systemAccount)}`,
           );
     // A request that needs no login does nothing with its items.
     if (api.isOpen !== true && !this.#charge(api.name, decoded.request, size)) return;

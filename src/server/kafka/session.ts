@@ -32,6 +32,8 @@ export class Session implements Login {
   readonly #serving: ServingDependencies;
   readonly #stats: KafkaStats;
   readonly #address: string;
+  /** The system account that owns the client's socket. It may be a proxy's, so it cannot use `dev`. */
+  readonly systemAccount: number | undefined;
   /** The login that is under way, or was last. A mechanism that is not offered has the name `other`. */
   #attempt = { mechanism: "PLAIN", clientId: "", next: plain as Mechanism };
   #last: { readonly isPlain: boolean; readonly user: string | undefined } | undefined;
@@ -39,11 +41,18 @@ export class Session implements Login {
   #authority: Authority | undefined;
   #grant: Grant | undefined;
 
-  constructor(serving: ServingDependencies, stats: KafkaStats, address: string) {
+  constructor(
+    serving: ServingDependencies,
+    stats: KafkaStats,
+    address: string,
+    systemAccount?: number,
+  ) {
     this.#serving = serving;
     this.#stats = stats;
     this.#address = address;
-    if (serving.config.hasKnownToken) this.#proof = proofOf(KNOWN_TOKEN);
+    this.systemAccount = systemAccount;
+    if (serving.config.hasKnownToken && systemAccount === undefined)
+      this.#proof = proofOf(KNOWN_TOKEN);
     this.scope = this.grant?.scope;
   }
 
@@ -112,6 +121,8 @@ export class Session implements Login {
     const { mechanism } = this.#attempt;
     const grant = step.proof.grantIn(this.#serving.authority);
     if (grant === undefined) return this.#fail(refused("The user or its secret was just removed"));
+    if (step.mayBeKnown === true && this.systemAccount !== undefined)
+      return this.#fail(refused(notForAccount(this.systemAccount)));
     const now = { isPlain: mechanism === "PLAIN", user: grant.rights.user };
     const last = this.#last ?? now;
     // A client of PLAIN may change its token, as tokens have no names.
@@ -136,6 +147,10 @@ export class Session implements Login {
     return failure;
   }
 }
+
+/** Says why a system account cannot use the token `dev`. */
+export const notForAccount = (uid: number): string =>
+  `The token dev does not work for the system account ${uid}, which may be a proxy: set RF_BEARER_TOKENS to tokens of your own, or RF_HTTP_INSECURE=1 if it is none`;
 
 /** The start of a client's text, for the log. */
 const quoted = (text: string): string => JSON.stringify(text.slice(0, 100));

@@ -25,7 +25,7 @@ export function greetingOf({
   const where = config.cluster === undefined ? "" : `  Node      ${config.cluster.nodeId}\n`;
   return `Ayder ${version}, ready in ${elapsedMs} ms
 ${where}  Address   ${url}
-${kafka === undefined ? "" : `  Kafka     ${kafka}\n`}  Token     ${config.hasKnownToken ? "dev (works on this machine only; set RF_BEARER_TOKENS before you add a proxy)" : source}
+${kafka === undefined ? "" : `  Kafka     ${kafka}\n`}  Token     ${config.hasKnownToken ? "dev (works on this machine only; set RF_BEARER_TOKENS to serve others)" : source}
   Console   ${url}
   Docs      ${url}/docs, and to try requests: ${url}/swagger
   Data      ${resolve(config.dataDir)}

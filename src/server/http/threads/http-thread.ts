@@ -60,6 +60,7 @@ import {
   sendOn,
   stopServers,
 } from "../listen.ts";
+import { peerAccounts } from "../peer-account.ts";
 import { RefusalBatches, refusedWritesOf } from "../refused-writes.ts";
 import { withClose } from "../reply/replies.ts";
 import type { Params, Route } from "../route.ts";
@@ -158,6 +159,7 @@ export class HttpThread {
       authority,
       audit,
       errors: this.#errors,
+      peerAccount: peerAccounts(config, () => this.#server),
       rerouter: undefined,
       sendContinue: (request) => this.#sendContinue(request),
       traffic: new Traffic(),

@@ -17,6 +17,7 @@ import { type BufferedBody, bodyCutOff, readBody } from "../body/read-body.ts";
 import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import type { ErrorReplies } from "../errors.ts";
+import { ACCOUNT_HEADER, type PeerAccount } from "../peer-account.ts";
 import { bytesReply, JSON_HEADERS } from "../reply/replies.ts";
 import type { Outcome } from "../route.ts";
 import { targetOf } from "../target.ts";
@@ -68,6 +69,7 @@ export interface RequestServices extends BodyServices {
   readonly config: Config;
   readonly authority: Authority;
   readonly errors: ErrorReplies;
+  readonly peerAccount: PeerAccount;
 }
 
 /** Forwards requests from an HTTP thread to the main thread, and tracks them until they are answered. */
@@ -101,6 +103,8 @@ export class OutgoingRequests {
   /** Forwards a request to the main thread and returns its reply. */
   pass(request: Request): Promise<Response> {
     const { method, headers } = request;
+    const account = this.#services.peerAccount(request);
+    if (account !== undefined) headers.set(ACCOUNT_HEADER, account);
     if (method === "GET" || method === "HEAD" || request.body === null)
       return this.#ask(request, headers, NO_BODY);
     return this.#passWithBody(request);

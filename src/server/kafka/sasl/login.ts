@@ -23,7 +23,13 @@ export interface Failure {
 /** The outcome of one message of the client. */
 export type Step =
   | { readonly kind: "challenge"; readonly reply: string; readonly next: Mechanism }
-  | { readonly kind: "proved"; readonly reply: string; readonly proof: Proof }
+  | {
+      readonly kind: "proved";
+      readonly reply: string;
+      readonly proof: Proof;
+      /** Set for the token `dev`, and for short-lived tokens, which anybody can sign with it. */
+      readonly mayBeKnown?: boolean;
+    }
   | Failure;
 
 /** Takes the next message of a client. @param node Its `authority` may be replaced during a wait. */

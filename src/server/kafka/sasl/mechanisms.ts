@@ -14,7 +14,12 @@ export function plain(message: string, { authority }: { readonly authority: Auth
   const [, , secret = ""] = message.split("\0");
   return authority.ofSecret(secret) === undefined
     ? refused("The password must be a token of this node")
-    : { kind: "proved", reply: "", proof: proofOf(secret) };
+    : {
+        kind: "proved",
+        reply: "",
+        proof: proofOf(secret),
+        mayBeKnown: authority.mayBeKnown(`Bearer ${secret}`),
+      };
 }
 
 /**

@@ -246,6 +246,7 @@ class TopicBuffer {
     return this.#shared.cluster.heeding({
       path: isKeyed ? `${this.#path}?idempotency_key=${randomName()}` : this.#path,
       body: `{"records":[${records}]}`,
+      headers: { "ayder-results": "each" },
       isRepeatable: isKeyed,
       timeoutMs: endMs - performance.now(),
       unsentMs: firstEndMs - performance.now(),

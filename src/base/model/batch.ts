@@ -1,6 +1,6 @@
 // A batch of records that each have their own key, headers and partition, as the HTTP API passes it to the broker.
 
-import type { Refusal } from "./errors.ts";
+import { type Refusal, refuse } from "./errors.ts";
 import type { Ack, PlainRecord } from "./produce.ts";
 
 /** Maximum number of records in a batch: the leader places all of them in one turn of the event loop. */
@@ -23,6 +23,8 @@ export interface BatchRequest {
   readonly valueBytesMax: number;
   readonly idempotencyKey: Uint8Array | undefined;
   readonly ack: Ack;
+  /** Whether a refused record refuses the batch. Otherwise it has its own result, and the others are stored. */
+  readonly isWhole?: boolean;
 }
 
 /** Where a record of a batch is stored. */
@@ -35,3 +37,18 @@ export interface RecordLocation {
 
 /** The result of one record of a batch. */
 export type BatchResult = RecordLocation | Refusal;
+
+/** The codes with the status 400 or 413, at which a client that has joined several calls sends them apart. */
+const OF_BODY = ["invalid_parameter", "missing_fields", "payload_too_large"];
+
+/** The refusal of a whole batch of `count` records, for that of its record at `at`. A batch of one record keeps its code. */
+export const batchRefusal = (
+  { code, message, fields }: Refusal,
+  at: number,
+  count: number,
+): Refusal =>
+  refuse(
+    count === 1 || OF_BODY.includes(code) ? code : "invalid_parameter",
+    `Nothing is stored, because of record ${at}: ${message ?? code}`,
+    { ...fields, failed_record: at },
+  );

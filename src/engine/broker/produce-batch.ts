@@ -1,8 +1,13 @@
-// Decides batches whose records each have their own key, headers, partition and idempotency key. A refused record does not
-// stop the others. All accepted records go into one log entry, together with the idempotency key of the batch.
+// Decides batches whose records each have their own key, headers, partition and idempotency key. A refused record refuses
+// a whole batch, and otherwise only itself. All accepted records go into one log entry, together with the idempotency key of the batch.
 
 import { ByteWriter, encodeText } from "../../base/lib/codecs/bytes.ts";
-import type { BatchRecord, BatchRequest, BatchResult } from "../../base/model/batch.ts";
+import {
+  type BatchRecord,
+  type BatchRequest,
+  type BatchResult,
+  batchRefusal,
+} from "../../base/model/batch.ts";
 import { CHUNK_COMMAND_BYTES } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import {
@@ -97,6 +102,8 @@ export class BatchProducer {
     const nowMs = replica.writes.entryMs;
     const closed = topic.refusesRecords ? topicClosed(topic.name) : undefined;
     const full = closed ?? replica.gate.diskRefusal;
+    const unfit = batch.isWhole === true ? this.#wholeRefusal(topic, batch, nowMs) : undefined;
+    if (unfit !== undefined) return void this.#keys.refuseLater(waiter, unfit);
     let count = 0;
     let isUnderWay = false;
     const results = batch.records.map((record): BatchResult => {
@@ -142,6 +149,38 @@ export class BatchProducer {
     return undefined;
   }
 
+  /** The refusal of a batch with a record that would be neither stored nor a repeat. */
+  #wholeRefusal(
+    topic: Topic,
+    { records, valueBytesMax }: BatchRequest,
+    nowMs: number,
+  ): Refusal | undefined {
+    const producer = this.#producer;
+    const request = { ...emptyRequest(), topicId: topic.id, refusesReuse: true };
+    /** The new records by idempotency key, which the producer does not know before they are stored. */
+    const byKey = new Map<string, BatchRecord[]>();
+    const refusalOf = (record: BatchRecord): Refusal | undefined => {
+      const known = producer.earlier(fill(request, record));
+      if (known !== undefined)
+        return producer.duplicateOf(known, request) === DUPLICATE.differs ? REUSED : undefined;
+      if (record.idempotencyKey !== undefined) {
+        const others = byKey.getOrInsert(record.idempotencyKey.toHex(), []);
+        const first = others.find((one) => mayShare(one, record));
+        if (first !== undefined) return hasSameContent(first, record) ? undefined : REUSED;
+        others.push(record);
+      }
+      return (
+        recordRefusal(record, topic, valueBytesMax) ??
+        producer.rules.timeRefusal(topic, record.traits, nowMs)
+      );
+    };
+    for (const [at, record] of records.entries()) {
+      const refusal = "code" in record ? record : refusalOf(record);
+      if (refusal !== undefined) return batchRefusal(refusal, at, records.length);
+    }
+    return undefined;
+  }
+
   /** Reserves the space for the records of a batch. Their partitions are not chosen yet, so all get the lead of the latest event time. */
   #open(topic: Topic, { records }: BatchRequest, bytes: number, nowMs: number): void {
     const { rules } = this.#producer;
@@ -157,7 +196,7 @@ export class BatchProducer {
   }
 
   /** Appends a batch to a rocket (in-memory) topic, once all its partitions have reserved enough offsets. */
-  #keep(waiter: number, topic: Topic, batch: BatchRequest, note: BatchNote): undefined {
+  #keep(waiter: number, topic: Topic, batch: BatchRequest, note: BatchNote): Refusal | undefined {
     const { sink } = this.#replica;
     const rocket = this.#rocket;
     const request = emptyRequest();
@@ -179,13 +218,15 @@ export class BatchProducer {
       counts.set(partition, (counts.get(partition) ?? 0) + 1);
       return { record, partition };
     });
+    const at = batch.isWhole === true ? placed.findIndex((one) => "code" in one) : -1;
+    if (at >= 0) return batchRefusal(placed[at] as Refusal, at, placed.length);
     const short = [...counts].filter(([at, count]) => !rocket.makeRoom(topic, at, count));
     if (short.length > 0) {
       const refused = (refusal: Refusal | undefined): void => {
         if (refusal !== undefined) sink.refused(waiter, refusal);
       };
       this.#replica.confirm(() => refused(this.produce(waiter, batch, note)), refused);
-      return;
+      return undefined;
     }
     topic.rotation = spread.rotation;
     let count = 0;
@@ -198,8 +239,21 @@ export class BatchProducer {
     });
     note(results);
     sink.produced(waiter, 0, count, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked);
+    return undefined;
   }
 }
+
+const REUSED = refuse("idempotency_key_reused", "Its idempotency_key was used with other content");
+
+/** An idempotency key counts once for each partition that records name. */
+const mayShare = (one: BatchRecord, other: BatchRecord): boolean =>
+  one.partition < 0 || other.partition < 0 || one.partition === other.partition;
+
+const contentOf = (record: BatchRecord): Uint8Array =>
+  untracedContent([{ ...record, partition: -1 }], record.value.length);
+
+const hasSameContent = (one: BatchRecord, other: BatchRecord): boolean =>
+  Buffer.compare(contentOf(one), contentOf(other)) === 0;
 
 const hasTraits = (
   record: BatchRecord | Refusal,

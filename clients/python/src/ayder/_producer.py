@@ -156,6 +156,7 @@ class Producer:
             path + query_of(idempotency_key=new_key() if is_keyed else None),
             b'{"records":[%s]}' % b",".join(one.json for one in batch),
             is_repeatable=is_keyed,
+            headers={"ayder-results": "each"},
             timeout=max(one.end for one in batch) - monotonic(),
             unsent_until=min(one.end for one in batch),
         )

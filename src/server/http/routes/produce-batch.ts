@@ -1,8 +1,9 @@
 // The route that produces records with their own keys, headers and partitions, and answers with a result for each.
 
 import { type Result, succeed } from "../../../base/lib/result.ts";
-import type { BatchResult } from "../../../base/model/batch.ts";
+import { type BatchResult, batchRefusal } from "../../../base/model/batch.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { DUPLICATE, isRepeat } from "../../../base/model/produce.ts";
 import {
   shapeRefusal,
@@ -14,7 +15,7 @@ import {
 import { type BatchRead, type BatchSteps, readBatch } from "../body/batch-reader.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { type ReplyMaker, resultsReply } from "../reply/replies.ts";
-import type { Route, RouteDoc } from "../route.ts";
+import type { HeaderDoc, Route, RouteDoc } from "../route.ts";
 import { BatchBody, BatchQuery, BatchReply } from "../schemas/batch.ts";
 import { TopicPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
@@ -23,18 +24,25 @@ import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts
 import { createTopicFor } from "./produce.ts";
 import { ProduceQuery, readProduceQuery } from "./produce-query.ts";
 
+const RESULTS_HEADER: HeaderDoc = {
+  name: "Ayder-Results",
+  description:
+    "With `each`, a refused record does not stop the others. The status is then 200, and its result has `error`.",
+  schema: { type: "string", enum: ["each"] },
+};
+
 const DOC: RouteDoc = {
   method: "POST",
   path: "/broker/topics/:topic/produce-batch",
   id: "produceBatch",
   summary: "Produce records with their own keys and headers",
   description:
-    "Returns one result for each record, in order. A refused record does not stop the others. Records keep their order within a partition. A topic that does not exist is created, unless `RF_AUTO_CREATE_TOPICS` is 0.",
+    "Stores all records or none, and returns the place of each, in order. A refusal names its record in `failed_record`. Records keep their order within a partition. A topic that does not exist is created, unless `RF_AUTO_CREATE_TOPICS` is 0.",
   tag: "records",
   access: "produce",
   params: TopicPath,
   query: BatchQuery,
-  headers: [IDEMPOTENCY_HEADER],
+  headers: [IDEMPOTENCY_HEADER, RESULTS_HEADER],
   body: BatchBody,
   reply: BatchReply,
 };
@@ -76,6 +84,12 @@ class BatchHandler implements WriteHandler {
       return "later";
     }
     if (!read.ok) return read.error;
+    const results = request.headers.get("ayder-results");
+    if (results && results.toLowerCase() !== "each")
+      return invalidParameter("Ayder-Results", results, "must be each");
+    const { records } = read.value;
+    const unreadAt = results ? -1 : records.findIndex((record) => "code" in record);
+    if (unreadAt >= 0) return batchRefusal(records[unreadAt] as Refusal, unreadAt, records.length);
     const timeoutMs = timeoutOf(query.timeoutMs, config);
     const topic = writableTopic(broker, name);
     if (topic === undefined) {
@@ -104,7 +118,8 @@ class BatchHandler implements WriteHandler {
     waiters.extend(slot, timeoutMs);
     const batch = {
       topicId: topic.id,
-      records: read.value.records,
+      records,
+      isWhole: !results,
       source: body,
       valueBytesMax: valueBytesMaxOf(config, topic),
       idempotencyKey: key.value,

@@ -33,10 +33,10 @@ export const LIST_RULE = `${HEADER_LIST_RULE}, and have at most ${limits.RECORD_
 export const isShortList = (headers: readonly Header[]): boolean =>
   headerBytes(headers) + 2 * headers.length <= limits.RECORD_HEADERS_BYTES_MAX;
 
-/** Encodes a record with a list of headers, after the header for its delay. */
+/** Encodes a record with a list of headers, after the headers for its delay. */
 export function listedRecord(record: CopiedRecord, delay: Delay | undefined): PlainRecord {
-  const first = delay && delayHeaderOf(delay);
-  return plainOf(first ? { ...record, headers: [textHeader(first), ...record.headers] } : record);
+  const first = delay && delayHeadersOf(delay).map(textHeader);
+  return plainOf(first ? { ...record, headers: [...first, ...record.headers] } : record);
 }
 
 /** Whether parsed JSON is a valid set of record headers. */
@@ -106,8 +106,8 @@ export function recordHeadersOf(
   return pairs;
 }
 
-/** The record header that stores a delay; undefined when there is none. */
-export function delayHeaderOf({ delayMs, notBeforeMs }: Delay): HeaderPair | undefined {
-  if (delayMs >= 0) return [DELAY_HEADER, `${delayMs}`];
-  return notBeforeMs >= 0 ? [NOT_BEFORE_HEADER, `${notBeforeMs}`] : undefined;
+/** The record headers that store a delay. */
+export function delayHeadersOf({ delayMs, notBeforeMs }: Delay): HeaderPair[] {
+  const pairs: HeaderPair[] = delayMs >= 0 ? [[DELAY_HEADER, `${delayMs}`]] : [];
+  return notBeforeMs >= 0 ? [...pairs, [NOT_BEFORE_HEADER, `${notBeforeMs}`]] : pairs;
 }

@@ -38,6 +38,7 @@ import type { LeaseGrace } from "./lease-grace.ts";
 import { letterHeaders } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { type ReadRecords, readRecord, type TimedRecord } from "./record-range.ts";
+import { hasUnreadableDelay } from "./unread-record.ts";
 
 /** Bytes that dead-lettering a job takes in a log entry, besides the copy of its record. */
 const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
@@ -147,6 +148,7 @@ export class DeadLetters {
       present.isCancelled ||
       // A worker may reject a job only while it holds the lease, which may have expired while the job's record was read.
       (attempts < settings.attemptsMax &&
+        !hasUnreadableDelay(present) &&
         this.#grace.withGrace(queue, present).leasedUntilMs <= replica.time.now());
     if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, job))
       return "changed";

@@ -25,6 +25,7 @@ import type { LeaseEntry } from "./lease-entry.ts";
 import type { MergeSearch, Merging } from "./merging.ts";
 import { isKeyPaused } from "./pauses.ts";
 import type { Line, RoundRobin } from "./round-robin.ts";
+import { hasUnreadableDelay } from "./unread-record.ts";
 import { type ScanDependencies, UnreadScan } from "./unread-scan.ts";
 
 /** What the choice of jobs depends on. */
@@ -169,7 +170,8 @@ export class JobChoice {
       this.#scan.reads.add(offset < (topic.packedEnd[partition] ?? 0) ? coldWait(opened) : opened);
     } else if (!job.isCancelled && !changes.isBusy(queue, job)) {
       if (offset < (topic.startOffset[partition] ?? 0)) this.#entry.settle(job, SETTLED.lost);
-      else if (job.attempts >= queue.settings.attemptsMax) giveUp(queue, job);
+      else if (job.attempts >= queue.settings.attemptsMax || hasUnreadableDelay(job))
+        giveUp(queue, job);
       else if (isKeyPaused(queue, job.keyHash)) hiddenMs = Infinity;
       else return false;
     }

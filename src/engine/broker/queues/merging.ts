@@ -33,6 +33,7 @@ import type { KeyBacklogs } from "./key-backlog.ts";
 import { groupOfCopy } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { type ReadRecords, rangeOf } from "./record-range.ts";
+import { hasUnreadableDelay } from "./unread-record.ts";
 
 /** What one request has found out while it waits for a merge. */
 export interface MergeSearch {
@@ -124,6 +125,7 @@ export class Merging {
     const due = chain.filter(
       (one) =>
         one.readyMs <= replica.writes.entryMs &&
+        !hasUnreadableDelay(one) &&
         one.attempts < queue.settings.attemptsMax &&
         one.offset >= (topic.startOffset[partition] ?? 0) &&
         one.followers === undefined &&

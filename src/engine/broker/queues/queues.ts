@@ -74,6 +74,7 @@ import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
 import { Stalls } from "./stalls.ts";
 import { QueueSweeper } from "./sweeper.ts";
+import { hasUnreadableDelay } from "./unread-record.ts";
 import { UnusedLetters } from "./unused-letters.ts";
 import {
   type Leased,
@@ -149,7 +150,8 @@ export class Queues {
     const deadLetters = new DeadLetters({ replica, changes, read, rules, kept, grace, topics });
     const backlogs = new KeyBacklogs(replica, changes, read, tuning);
     const giveUp = (queue: Queue, job: TrackedJob): void => {
-      deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);
+      const reason = hasUnreadableDelay(job) ? "unreadable_delay" : "attempts";
+      deadLetters.giveUp(queue, job, { reason }).catch(rethrow);
     };
     const merging = new Merging({ replica, changes, backlogs, read }, tuning);
     const deps = { replica, changes, readAhead, backlogs, merging, giveUp, tuning };

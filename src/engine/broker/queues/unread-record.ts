@@ -1,14 +1,9 @@
 // Takes from a record what a work queue needs to know before it hands the job out: its key and its delay.
 
-import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { hash32 } from "../../../base/lib/codecs/checksum.ts";
-import {
-  DELAY_HEADER,
-  NOT_BEFORE_HEADER,
-  newJob,
-  type TrackedJob,
-} from "../../../base/model/queue.ts";
-import { numberHeader, type RecordCursor } from "../../../base/model/record.ts";
+import { dueTimeOf } from "../../../base/model/due-time.ts";
+import { newJob, type TrackedJob } from "../../../base/model/queue.ts";
+import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Queue } from "../../topics/mod.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import { groupOfCopy } from "./letter-headers.ts";
@@ -26,8 +21,12 @@ export interface UnreadRecord {
   readonly holeEnd?: number;
 }
 
-const DELAY = encodeText(DELAY_HEADER);
-const NOT_BEFORE = encodeText(NOT_BEFORE_HEADER);
+/** The due time of a job whose delay cannot be read. No other job has it, because a time that is over is stored as 0. */
+const UNREADABLE_MS = 1;
+
+/** Whether a job must be given up instead of run, because its delay cannot be read. */
+export const hasUnreadableDelay = ({ readyMs, attempts }: TrackedJob): boolean =>
+  readyMs === UNREADABLE_MS && attempts === 0;
 
 /** A record without a key and a delay. */
 export const PLAIN: UnreadRecord = { keyHash: 0, notBeforeMs: 0 };
@@ -38,7 +37,13 @@ export const jobOf = (
   offset: number,
   { keyHash, notBeforeMs }: UnreadRecord,
   nowMs: number,
-): TrackedJob => newJob(partition, offset, keyHash, notBeforeMs > nowMs ? notBeforeMs : 0);
+): TrackedJob =>
+  newJob(
+    partition,
+    offset,
+    keyHash,
+    notBeforeMs > nowMs || notBeforeMs === UNREADABLE_MS ? notBeforeMs : 0,
+  );
 
 /** The delivery properties of the records of a read, from the offset `from` on. */
 export const describeAll = (
@@ -63,11 +68,7 @@ export function describe(cursor: RecordCursor, queue: Queue, partition: number):
   // A redriven job has waited for its delay before.
   if (copiedFor !== undefined)
     return copiedFor === queue.group ? { keyHash, notBeforeMs: 0 } : { ...PLAIN, isForeign: true };
-  const delayMs = numberHeader(bytes, headersStart, headersEnd, DELAY, flags);
-  // A producer can write any delay into the header, and the log cannot hold a time beyond the safe integers.
-  const notBeforeMs =
-    delayMs === undefined
-      ? (numberHeader(bytes, headersStart, headersEnd, NOT_BEFORE, flags) ?? 0)
-      : Math.min(cursor.timestampMs + delayMs, Number.MAX_SAFE_INTEGER);
+  const due = dueTimeOf(bytes, headersStart, headersEnd, flags, cursor.timestampMs);
+  const notBeforeMs = typeof due !== "number" ? UNREADABLE_MS : due > UNREADABLE_MS ? due : 0;
   return { keyHash, notBeforeMs };
 }

@@ -9,6 +9,7 @@ import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
 import { otherUnitRule } from "../../../base/lib/text/time-number.ts";
 import { timeInText } from "../../../base/lib/text/time-text.ts";
 import { BATCH_RECORDS_MAX, type BatchRecord } from "../../../base/model/batch.ts";
+import { delayRefusal } from "../../../base/model/due-time.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { type Header, parseHeaderList } from "../../../base/model/header-list.ts";
 import { cutText, invalidParameter } from "../../../base/model/invalid-parameter.ts";
@@ -21,7 +22,7 @@ import {
 } from "../../../base/model/record.ts";
 import {
   type Delay,
-  delayHeaderOf,
+  delayHeadersOf,
   HEADERS_RULE,
   isShortList,
   LIST_RULE,
@@ -175,10 +176,11 @@ class BatchReader {
     if (delay !== undefined) headers = this.#delayed(delay, headers);
     if (list !== undefined) {
       const record = listedRecord({ key, headers: list, value, isNull, eventTimeMs }, delay);
-      return { ...record, partition, idempotencyKey };
+      return delayRefusal(record) ?? { ...record, partition, idempotencyKey };
     }
     const traits = traitsOf(isNull, false, eventTimeMs);
-    return { partition, key, headers, value, idempotencyKey, traits };
+    const record = { partition, key, headers, value, idempotencyKey, traits };
+    return delayRefusal(record) ?? record;
   }
 
   /** Passes a `null`; undefined when another value follows. */
@@ -322,8 +324,7 @@ class BatchReader {
   }
 
   #delayed(delay: Delay, headers: Uint8Array | undefined): Uint8Array {
-    const pair = delayHeaderOf(delay);
-    const first = encodeHeaders(pair === undefined ? [] : [pair]);
+    const first = encodeHeaders(delayHeadersOf(delay));
     return headers === undefined ? first : Buffer.concat([first, headers]);
   }
 

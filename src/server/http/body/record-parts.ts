@@ -5,6 +5,7 @@ import { limits } from "../../../base/config/mod.ts";
 import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { type Json, writeJson } from "../../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { delayRefusal } from "../../../base/model/due-time.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { headerBytes, parseHeaderList, textHeader } from "../../../base/model/header-list.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
@@ -74,7 +75,9 @@ export function recordOf(part: ProducePart, wideBytesMax: number): Result<PlainR
     if (list && !isShortList(headers))
       return fail(invalidParameter("header_list", list, LIST_RULE));
   }
-  return succeed(listedRecord({ key, headers, value, isNull, eventTimeMs }, delayOf(part)));
+  const record = listedRecord({ key, headers, value, isNull, eventTimeMs }, delayOf(part));
+  const unreadable = delayRefusal(record);
+  return unreadable === undefined ? succeed(record) : fail(unreadable);
 }
 
 /** An item of `produce` in a transaction. */

@@ -2,6 +2,7 @@
 // CloudEvents are stored as in their Kafka binding (version 1.0.2), which has a binary and a structured mode but no batches.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { delayRefusal } from "../../../base/model/due-time.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { encodeHeaders } from "../../../base/model/record.ts";
 import { type HeaderPair, headerText, recordHeadersOf } from "../record-headers.ts";
@@ -44,6 +45,8 @@ export function formOf(headers: Headers, signal: Signal | undefined): Result<For
     : undefined;
   const pairs = recordHeadersOf(headers, own, isBinary ? "ce_" : undefined);
   const stored = pairs && encodeHeaders(pairs);
+  const unreadable = delayRefusal({ headers: stored });
+  if (unreadable !== undefined) return fail(unreadable);
   if (signal !== undefined)
     return succeed({ isWhole: false, mayBeEmpty: false, signal, headers: stored });
   const isWhole = structured ? structured[1] === undefined : isBinary || isProtobuf(headers);

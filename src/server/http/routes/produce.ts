@@ -4,6 +4,7 @@
 
 import { free } from "../../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { delayRefusal } from "../../../base/model/due-time.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { emptyRequest } from "../../../base/model/produce.ts";
 import { encodeHeaders } from "../../../base/model/record.ts";
@@ -22,7 +23,7 @@ import { type Lines, mayDecode, splitLines } from "../body/ndjson.ts";
 import { cleanLines } from "../body/saved-lines.ts";
 import { failed } from "../failures.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
-import { delayHeaderOf, recordHeadersOf } from "../record-headers.ts";
+import { delayHeadersOf, recordHeadersOf } from "../record-headers.ts";
 import { batchReply, singleReply } from "../reply/replies.ts";
 import type { Params, Route, RouteDoc } from "../route.ts";
 import { ProduceBatchReply, ProduceReply } from "../schemas/replies.ts";
@@ -155,11 +156,13 @@ class ProduceHandler implements WriteHandler {
     produce.refusesReuse = hasKeyHeader;
     produce.expectedOffset = query.expectedOffset;
     produce.ack = ackOf(query.ack, query.timeoutMs);
-    const delay = query.delayMs < 0 && query.notBeforeMs < 0 ? undefined : delayHeaderOf(query);
-    const own = delay === undefined ? query.headers : [delay, ...(query.headers ?? [])];
+    const delay = query.delayMs < 0 && query.notBeforeMs < 0 ? undefined : delayHeadersOf(query);
+    const own = delay === undefined ? query.headers : [...delay, ...(query.headers ?? [])];
     const prefix = hasOthers && request.headers.has("ce-id") ? "ce-" : undefined;
     const pairs = hasOthers ? recordHeadersOf(request.headers, own, prefix) : own;
     produce.headers = pairs && encodeHeaders(pairs);
+    const unreadable = pairs && delayRefusal({ headers: produce.headers });
+    if (unreadable !== undefined) return unreadable;
     produce.mayCreate = mayCreate && !query.isExisting;
     produce.closes = query.closes;
     produce.traits = query.traits;

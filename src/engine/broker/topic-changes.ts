@@ -27,6 +27,7 @@ import {
   type RetentionRule,
   type SettingChanges,
   settingsTextOf,
+  sumOf,
   type Topic,
   type TopicRequest,
   topicExists,
@@ -272,11 +273,15 @@ export class TopicChanges {
     const differences = differencesOf(topic, request);
     if (request.isStrict === true && differences.length > 0)
       return fail(topicExists(name, differences));
-    const partitions = Math.max(topic.partitions, request.partitions ?? 0);
+    const wanted = Math.max(topic.partitions, request.partitions ?? 0);
+    const warning = wanted > topic.partitions ? this.#againstGrowth(topic, request) : undefined;
+    // Only a request that may create the topic can say in its outcome that the topic differs.
+    if (warning !== undefined && request.expects !== undefined) return invalid(warning);
+    const partitions = warning === undefined ? wanted : topic.partitions;
     const differs = differences
       .filter(({ setting, asked }) => setting !== "partitions" || asked !== partitions)
       .map(({ setting }) => setting);
-    const outcome = { topicId, partitions, created: false, differs };
+    const outcome = { topicId, partitions, created: false, differs, ...(warning && { warning }) };
     const partitionsAdded = partitions - topic.partitions;
     if (partitionsAdded === 0)
       return request.expects === "smaller"
@@ -330,6 +335,20 @@ export class TopicChanges {
         return `the topic takes the dead letters of the work queue ${group}`;
     }
     return undefined;
+  }
+
+  /** New partitions move most keys, away from their earlier records. */
+  #againstGrowth(topic: Topic, { movesKeys }: TopicRequest): string | undefined {
+    if (movesKeys === "always" || sumOf(topic.reservedOffset) === 0) return undefined;
+    const ordered = [...this.#replica.state.queues.all(topic.id)].find(
+      ({ settings }) => settings.isOrderedByKey,
+    );
+    const isCompacted = topic.settings.isCompacted && movesKeys === undefined;
+    if (ordered === undefined && !isCompacted) return undefined;
+    const harm = ordered
+      ? `its work queue ${ordered.group} could run two jobs of one key at once`
+      : "it is compacted, and would keep the old value of a key for ever";
+    return `Topic ${topic.name} gets no more partitions: ${harm}. To add them anyway, use ayder topics set --force, or force=1 over HTTP`;
   }
 
   #tooMany(limit: SharedLimit, owner: Scope): Refusal {

@@ -28,6 +28,8 @@ export interface TopicRequest {
   readonly defaults?: TopicDefaults;
   /** Set if a produce request names the shape of its new topic, or closes it. That needs only the right `write`. */
   readonly writer?: { readonly isAdmin: boolean } | undefined;
+  /** Whether partitions are added although that breaks a promise for each key: `always`, or only that of compaction, as in Kafka. */
+  readonly movesKeys?: "always" | "ifCompacted" | undefined;
   /** Whether the request to create a topic is refused when the topic exists with other settings. */
   readonly isStrict?: boolean;
   /** Refuses the request unless the topic is `missing`, is `existing`, or exists and is `smaller` than the request asks for. */
@@ -42,6 +44,8 @@ export interface CreatedTopic {
   readonly created: boolean;
   /** Names of the settings in which the existing topic differs from the request to create it. */
   readonly differs: readonly string[];
+  /** Why the topic has not got the partitions that the request asks for. */
+  readonly warning?: string | undefined;
 }
 
 /** A setting in which an existing topic differs from a request to create it. */

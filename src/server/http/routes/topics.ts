@@ -148,18 +148,20 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
           settings: changesOf({ ...settings, ...(expiry && { [EXPIRY]: expiry }) }),
           defaults: newTopicDefaults(services),
           isStrict: query.value.strict ?? false,
+          movesKeys: query.value.force ? "always" : undefined,
           ...(query.value.existing === true && { expects: "existing" }),
           ...(query.value.if_absent === true && { expects: "missing" }),
         }),
       );
       if (!created.ok) return created;
-      const { partitions, differs } = created.value;
+      const { partitions, differs, warning } = created.value;
       return succeed(
         jsonReply({
           ok: true,
           topic: body.name,
           partitions,
           ...(differs.length > 0 && { differs }),
+          ...(warning && { warnings: [warning] }),
         }),
       );
     }),

@@ -355,6 +355,9 @@ export const TopicSettingsBody = v.object({ settings: TopicSettings });
 export const CreateTopicQuery = v.object({
   strict: flag("`1` refuses the request when the topic exists with other settings."),
   existing: flag("`1` only adds partitions: a missing topic is not created."),
+  force: flag(
+    "`1` adds partitions even to a topic that is compacted, or has a work queue that is ordered by key.",
+  ),
   if_absent: flag("`1` refuses the request when the topic exists."),
 });
 

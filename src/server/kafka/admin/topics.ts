@@ -202,7 +202,9 @@ export const CREATE_PARTITIONS = atLeader({
     const growth = (name: string, partitions: number): TopicRequest | Verdict => {
       const topic = call.broker.topic(name);
       if (topic !== undefined && !isListed(topic)) return UNKNOWN;
-      return isCount(partitions) ? { name, partitions, expects: "smaller" } : BAD_COUNT;
+      return isCount(partitions)
+        ? { name, partitions, expects: "smaller", movesKeys: "ifCompacted" }
+        : BAD_COUNT;
     };
     const verdicts = await submitAll(
       call,

@@ -9,7 +9,13 @@ import { packTraits } from "../../base/model/record.ts";
 import { TOPIC_END_BYTES } from "../../base/model/topic-end.ts";
 import { untracedHeaders } from "../../base/model/trace-headers.ts";
 import { Batcher, type Replica } from "../replica/mod.ts";
-import { choosePartition, noSuchPartition, offsetMismatch, type Topic } from "../topics/mod.ts";
+import {
+  choosePartition,
+  noSuchPartition,
+  offsetMismatch,
+  openPartitionRefusal,
+  type Topic,
+} from "../topics/mod.ts";
 import { Idempotency, type KeyGuard, rememberedBytes } from "./idempotency.ts";
 import { RecordRules, storedTraits } from "./record-rules.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
@@ -46,7 +52,7 @@ export class Producer {
     if (request.partition >= topic.partitions) {
       return noSuchPartition(topic, request.partition);
     }
-    const unfit = this.rules.refusal(topic, request);
+    const unfit = this.rules.refusal(topic, request) ?? openPartitionRefusal(topic, request);
     const unclosable = request.closes === true ? closingRefusal(replica, topic) : undefined;
     if (topic.mode === "rocket") {
       const closed = unfit ?? unclosable ?? replica.gate.refusal;

@@ -61,6 +61,7 @@ export {
   noSuchPartition,
   noSuchTopic,
   offsetMismatch,
+  openPartitionRefusal,
   topicClosed,
   wrongMode,
 } from "./topic-refusals.ts";

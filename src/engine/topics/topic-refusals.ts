@@ -1,6 +1,7 @@
 // The errors for requests that name a topic or partition that does not exist, or use a rocket (in-memory) topic for what it does not support.
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
+import type { ProduceRequest } from "../../base/model/produce.ts";
 import type { Topic } from "./topic.ts";
 
 /** The error for a request that names a topic which does not exist. */
@@ -35,3 +36,16 @@ export const wrongMode = (group: string, mode: "a cursor group" | "a work queue"
 /** The refusal of a write that expects another offset than the next one. */
 export const offsetMismatch = (expected: number, next: number): Refusal =>
   refuse("offset_mismatch", `The next offset is ${next}, not ${expected}`, { next_offset: next });
+
+/** Refuses an expected offset if the request leaves its partition open: writers with the same condition would each get another. */
+export const openPartitionRefusal = (
+  { name, partitions }: { readonly name: string; readonly partitions: number },
+  { expectedOffset, partition, key }: Pick<ProduceRequest, "expectedOffset" | "partition" | "key">,
+): Refusal | undefined =>
+  expectedOffset < 0 || partition >= 0 || key !== undefined || partitions === 1
+    ? undefined
+    : refuse(
+        "invalid_parameter",
+        `expected_offset needs partition or key, because topic ${name} has ${partitions} partitions`,
+        { parameter: "partition" },
+      );

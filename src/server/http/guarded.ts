@@ -4,7 +4,7 @@
 // `guarded` takes each request through these steps:
 //
 // 1. It checks the token, its rights and its rate, and for a write whether this node accepts
-//    writes. A change refuses the URL parameters that it does not know.
+//    writes. It refuses URL parameters and conditions that the route would ignore.
 // 2. It runs the handler. A GET runs as a step at the memory gate unless its route opts out, and a
 //    request that needs `admin` is written to the audit log.
 // 3. Before it tells a writer that a topic is missing, it confirms that this node still leads,
@@ -19,6 +19,7 @@ import { type Grant, Overtaken, PUBLIC_GRANT, SLIGHT_BYTES } from "../serving/mo
 import { accessRefusal, grantInUrl, grantOf, isStream, verifying } from "./access.ts";
 import { afterBody } from "./body/read-on.ts";
 import { confirmedRefusal, failed, revealsState } from "./failures.ts";
+import { conditionRefusal } from "./guards.ts";
 import { retryLater } from "./reply/event-stream.ts";
 import {
   type Call,
@@ -75,9 +76,11 @@ const noGate = (): undefined => undefined;
  * writes. The wrapper also counts the reply for metrics, and turns errors into `internal_error`.
  */
 export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): Route {
-  const checkUrl = isExacting(doc) ? urlCheckOf(doc) : undefined;
+  const isChecked = doc.access !== "open" && doc.isLenient !== true;
+  const checkUrl = isChecked ? urlCheckOf(doc, !isExacting(doc)) : undefined;
+  const isChange = doc.method !== "GET" && doc.access !== "read";
   const handler: Handler =
-    checkUrl !== undefined && doc.body === undefined
+    isExacting(doc) && doc.body === undefined
       ? (call) => withoutBody(services, call, own)
       : atMemoryGate(services, doc, own);
   const stats = services.stats.route(doc.method, doc.path);
@@ -96,7 +99,10 @@ export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): R
     const grant = grantOf(services, request) ?? grantInUrl(services, doc, request);
     if (grant === undefined) return fail(refuse("unauthorized"));
     const refusal =
-      accessRefusal(doc, grant, params, isCounted) ?? gate() ?? checkUrl?.(request.url);
+      accessRefusal(doc, grant, params, isCounted) ??
+      gate() ??
+      checkUrl?.(request.url) ??
+      (isChange ? conditionRefusal(request.headers) : undefined);
     return refusal === undefined ? succeed(grant) : fail(refusal);
   };
   const finish = (outcome: Outcome, request: Request, startedNs: number): Response => {

@@ -1,4 +1,4 @@
-// Reads the idempotency key in the header of a request.
+// Reads the headers that guard a change: its idempotency key, and its conditions.
 
 import { limits } from "../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
@@ -28,4 +28,20 @@ export function idempotencyHeaderOf(headers: Headers): Result<Uint8Array | undef
   if (value.length > bytesMax)
     return fail(invalidParameter("Idempotency-Key", value, `must have at most ${bytesMax} bytes`));
   return succeed(value === "" ? undefined : Buffer.from(value, "latin1"));
+}
+
+const CONDITIONS = ["if-match", "if-none-match"];
+
+/** Refuses a change with a condition of HTTP: nothing has an entity tag, and a false condition must stop the change (RFC 9110, 13.1). */
+export function conditionRefusal(headers: Headers): Refusal | undefined {
+  for (const name of CONDITIONS) {
+    const value = headers.get(name);
+    if (value)
+      return invalidParameter(
+        name,
+        value,
+        "is not supported: use cas for a key, and expected_offset with partition for a record",
+      );
+  }
+  return undefined;
 }

@@ -29,6 +29,7 @@ import {
 } from "./body/read-body.ts";
 import { afterBody } from "./body/read-on.ts";
 import { failed, revealsState } from "./failures.ts";
+import { conditionRefusal } from "./guards.ts";
 import type { Params, Route, RouteDoc } from "./route.ts";
 import { checkJson, NoBody } from "./schemas/check.ts";
 import { type UrlCheck, urlCheckOf } from "./schemas/unknown-parameters.ts";
@@ -104,7 +105,9 @@ class Writes {
     const grant = authority.grant(headers.get("authorization"));
     if (grant === undefined) return this.#logIn(request, params, startedNs);
     const refusal =
-      accessRefusal(this.#doc, grant, params, heldSinceNs !== undefined) ?? writeGate();
+      accessRefusal(this.#doc, grant, params, heldSinceNs !== undefined) ??
+      writeGate() ??
+      conditionRefusal(headers);
     if (refusal !== undefined)
       return (
         this.reroute(refusal, { request, params }, startedNs) ??

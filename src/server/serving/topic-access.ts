@@ -14,6 +14,7 @@ import {
   NO_ROCKET_KEY,
   noSuchPartition,
   noSuchTopic,
+  openPartitionRefusal,
   type Topic,
   type TopicDefaults,
   type TopicRequest,
@@ -113,7 +114,10 @@ export interface TopicShape {
 }
 
 /** What of a produce request decides whether a new topic would take it. */
-type FirstWrite = Pick<ProduceRequest, "partition" | "expectedOffset" | "idempotencyKey"> & {
+type FirstWrite = Pick<
+  ProduceRequest,
+  "partition" | "key" | "expectedOffset" | "idempotencyKey"
+> & {
   readonly isExisting?: boolean;
   readonly shape?: TopicShape | undefined;
   readonly closes?: boolean;
@@ -149,7 +153,7 @@ export function shapeRefusal(topic: TopicView, shape: TopicShape): Refusal | und
 export function whyNotCreated(
   { config }: Pick<ServingDependencies, "config">,
   name: string,
-  { partition, expectedOffset, idempotencyKey, isExisting, shape, closes }: FirstWrite,
+  { partition, key, expectedOffset, idempotencyKey, isExisting, shape, closes }: FirstWrite,
   mayCreate: boolean,
 ): Refusal | undefined {
   const missing = noTopic(name);
@@ -163,6 +167,8 @@ export function whyNotCreated(
   const { partitions, mode } = defaultsFor({ config }, shape);
   if (partition >= partitions) return noSuchPartition({ name, partitions }, partition);
   if (expectedOffset > 0) return missing;
+  const unsure = openPartitionRefusal({ name, partitions }, { expectedOffset, partition, key });
+  if (unsure !== undefined) return unsure;
   if (mode === "rocket" && closes === true)
     return refuse(
       "invalid_parameter",

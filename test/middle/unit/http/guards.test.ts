@@ -78,18 +78,10 @@ test.each([
   expect((await client.get("/broker/consume/t/r/0")).json.messages[0].value).toBe("first");
 });
 
-test("a read and ingest name a near miss in the URL, and no other unknown parameter", async () => {
-  expect((await client.get("/broker/consume/t/r/0?limt=1&colour=red")).json.warnings).toEqual(
-    nearest("limt", "limit"),
-  );
+test("ingest names a near miss in the URL", async () => {
   expect((await client.post("/broker/topics/t/ingest?keyField=a", "x")).json.warnings).toEqual(
     nearest("keyField", "key_field"),
   );
-  const tail = await fetch(`${server.url}/broker/tail/t?ofset=1`, {
-    headers: { authorization: "Bearer dev" },
-  });
-  expect([tail.headers.get("ayder-warning")]).toEqual(nearest("ofset", "offset"));
-  await tail.body?.cancel();
 });
 
 test.each([

@@ -190,7 +190,7 @@ export const PARSERS: readonly Request[] = [
   lines("one array of lines", () => `[${filled("\n0,", BODY_BYTES)}0]`, 413),
   lines("blank lines", () => `${filled(" \n", BODY_BYTES)}{}`),
   batch("nested values", `{"value":[${filled("[[]],", 100_000)}0]}`),
-  batch("lists of empty headers", `{"value":1,"header_list":[${filled("{},", 15_000)}{}]}`),
+  batch("lists of empty headers", `{"value":1,"header_list":[${filled("{},", 15_000)}{}]}`, 400),
   batch("many headers", `{"value":1,"headers":{${range(1000, (i) => `"${i}":""`)}}}`),
   beside(
     "search: a text that almost matches everywhere",

@@ -12,18 +12,18 @@ import { eachHeader, RECORD_HAS_NULL_HEADERS } from "./record.ts";
 const DELAY = encodeText(DELAY_HEADER);
 const NOT_BEFORE = encodeText(NOT_BEFORE_HEADER);
 /** More than any safe integer has, and enough for a message. */
-const VALUE_BYTES_MAX = 40;
+const DIGITS_READ = 40;
 
 /** The due time by one header, or why it cannot be read. An empty one counts as absent, and a negative one is over. */
 function dueBy(name: string, value: Uint8Array | undefined, appendedMs: number): number | Refusal {
   if (!value?.length) return 0;
-  const text = decodeLatin1(value.subarray(0, VALUE_BYTES_MAX));
+  const text = decodeLatin1(value.subarray(0, DIGITS_READ));
   const ms = Number(text);
   if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(ms))
     return invalidParameter(name, text, "must be a whole number of milliseconds");
   // The log cannot hold a time beyond the safe integers.
   if (name === DELAY_HEADER) return Math.min(appendedMs + ms, Number.MAX_SAFE_INTEGER);
-  const rule = otherUnitRule(ms);
+  const rule = ms === Number.MAX_SAFE_INTEGER ? undefined : otherUnitRule(ms);
   return rule === undefined ? ms : invalidParameter(name, text, rule);
 }
 

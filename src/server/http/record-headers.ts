@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../base/config/mod.ts";
+import { otherUnitRule } from "../../base/lib/text/time-number.ts";
 import {
   type CopiedRecord,
   HEADER_LIST_RULE,
@@ -109,5 +110,7 @@ export function recordHeadersOf(
 /** The record headers that store a delay. */
 export function delayHeadersOf({ delayMs, notBeforeMs }: Delay): HeaderPair[] {
   const pairs: HeaderPair[] = delayMs >= 0 ? [[DELAY_HEADER, `${delayMs}`]] : [];
-  return notBeforeMs >= 0 ? [...pairs, [NOT_BEFORE_HEADER, `${notBeforeMs}`]] : pairs;
+  // A time of 1970 that was given as text would look like seconds.
+  const atMs = notBeforeMs < Date.now() && otherUnitRule(notBeforeMs) ? 0 : notBeforeMs;
+  return atMs >= 0 ? [...pairs, [NOT_BEFORE_HEADER, `${atMs}`]] : pairs;
 }

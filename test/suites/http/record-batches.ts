@@ -8,7 +8,7 @@ export function recordBatchTests(client: () => ContractClient): void {
     client().post(
       `/broker/topics/${topic}/produce-batch${query}`,
       typeof records === "string" ? records : { records },
-      options,
+      { ...options, headers: { "ayder-results": "each", ...options?.headers } },
     );
   const stored = async (topic: string, query = "") =>
     (await client().get(`/broker/consume/${topic}/g/0?offset=0${query}`)).json.messages;

@@ -22,11 +22,11 @@ export interface UnreadRecord {
 }
 
 /** The due time of a job whose delay cannot be read. No other job has it, because a time that is over is stored as 0. */
-const UNREADABLE_MS = 1;
+const UNREADABLE = 1;
 
 /** Whether a job must be given up instead of run, because its delay cannot be read. */
 export const hasUnreadableDelay = ({ readyMs, attempts }: TrackedJob): boolean =>
-  readyMs === UNREADABLE_MS && attempts === 0;
+  readyMs === UNREADABLE && attempts === 0;
 
 /** A record without a key and a delay. */
 export const PLAIN: UnreadRecord = { keyHash: 0, notBeforeMs: 0 };
@@ -42,7 +42,7 @@ export const jobOf = (
     partition,
     offset,
     keyHash,
-    notBeforeMs > nowMs || notBeforeMs === UNREADABLE_MS ? notBeforeMs : 0,
+    notBeforeMs > nowMs || notBeforeMs === UNREADABLE ? notBeforeMs : 0,
   );
 
 /** The delivery properties of the records of a read, from the offset `from` on. */
@@ -69,6 +69,6 @@ export function describe(cursor: RecordCursor, queue: Queue, partition: number):
   if (copiedFor !== undefined)
     return copiedFor === queue.group ? { keyHash, notBeforeMs: 0 } : { ...PLAIN, isForeign: true };
   const due = dueTimeOf(bytes, headersStart, headersEnd, flags, cursor.timestampMs);
-  const notBeforeMs = typeof due !== "number" ? UNREADABLE_MS : due > UNREADABLE_MS ? due : 0;
+  const notBeforeMs = typeof due !== "number" ? UNREADABLE : due > UNREADABLE ? due : 0;
   return { keyHash, notBeforeMs };
 }

@@ -72,14 +72,15 @@ const ADAPTERS: readonly Adapter[] = [
   {
     method: "getQueryInterface", // Sequelize itself, which has a transaction only through CLS
     run: (db, text, bind) => db.query(text, bind.length > 0 ? { bind } : {}),
-    isBare: (db) => !db.constructor._cls?.get("transaction"),
+    isBare: (db) => !(db.constructor._cls?.get("transaction") ?? db.getCurrentClsTransaction?.()),
   },
   {
     method: "query", // node-postgres, TypeORM and the application's own wrappers
     run: (db, text, values) => db.query(text, values),
     isBare: (db) =>
       "totalCount" in db ||
-      db.getTransactionStatus?.() === "I" ||
+      // A client that is busy may be about to run a BEGIN.
+      (db.getTransactionStatus?.() === "I" && db.readyForQuery !== false) ||
       db.isTransactionActive === false ||
       ("getRepository" in db && !db.queryRunner?.isTransactionActive),
   },
@@ -130,7 +131,7 @@ export async function execute(
   );
 }
 
-/** Whether `db` shows that its last statement ran outside a transaction. */
+/** Whether `db` shows that a statement would run outside a transaction. */
 export const lacksTransaction = (db: OutboxConnection): boolean =>
   adapterOf(db)?.isBare(db) === true;
 

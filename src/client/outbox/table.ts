@@ -47,6 +47,8 @@ END $$`;
 const INSERT = `INSERT INTO ayder_outbox (topic, key, value, headers) VALUES ($1, $2, $3, $4::text ||
   coalesce((ceil(extract(epoch FROM clock_timestamp()) * 1000)::bigint + $5::text::bigint)::text || '"}', ''))`;
 const NO_TRANSACTION =
+  "The outbox needs the object that has the transaction, or no rollback would undo its row. Without a transaction, use ayder.produce";
+const WAS_COMMITTED =
   "A row of the outbox was written outside a transaction, so no rollback undoes it: pass the transaction";
 
 /** The table `ayder_outbox` of a PostgreSQL database. */
@@ -74,8 +76,11 @@ export class Outbox {
     checkProduce(options);
     const span = this.#tracing?.sending(topic);
     try {
-      await execute(db, INSERT, rowOf(topic, value, span?.stamp(options) ?? options));
-      if (lacksTransaction(db)) this.#cluster.warn(NO_TRANSACTION);
+      const row = rowOf(topic, value, span?.stamp(options) ?? options);
+      if (lacksTransaction(db)) throw new TypeError(NO_TRANSACTION);
+      await execute(db, INSERT, row);
+      // A busy connection shows it only now.
+      if (lacksTransaction(db)) this.#cluster.warn(WAS_COMMITTED);
       span?.end();
     } catch (error) {
       span?.end({ error });

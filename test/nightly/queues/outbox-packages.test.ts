@@ -73,12 +73,12 @@ describe.if(hasPostgres())("the outbox", () => {
         `follows the commits, rollbacks and savepoints of ${name}`,
         async () => {
           await db.sql.unsafe("DROP TABLE IF EXISTS ayder_outbox");
-          expect(await run(...program, name, node.url, url)).toBe("warned of bare\n");
+          expect(await run(...program, name, node.url, url)).toBe("refused\nrefused\n");
           const rows: { value: string }[] = await db.sql.unsafe(
             "SELECT value FROM ayder_outbox ORDER BY id",
           );
           expect(rows.map(({ value }) => JSON.parse(value))).toEqual(
-            ["first", "kept", "bare", "again"].map((step) => ({ step, text: "$1 ? %s :a '" })),
+            ["first", "kept"].map((step) => ({ step, text: "$1 ? %s :a '" })),
           );
         },
       );

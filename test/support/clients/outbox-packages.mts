@@ -127,6 +127,8 @@ await transaction(async (tx, savepoint) => {
   await savepoint(undone).catch(expected);
   await send(tx, "kept");
 });
-await send(bare, "bare");
-await send(bare, "again");
+for (const id of ["bare", "again"])
+  await send(bare, id).catch((error: Error) =>
+    process.stdout.write(error.message.includes("has the transaction") ? "refused\n" : `${error}`),
+  );
 process.exit(0);

@@ -130,7 +130,12 @@ async def main():
             await send(db, "undone")
         await send(db, "kept")
     for step in ("bare", "again"):
-        await send(bare, step)
+        try:
+            await send(bare, step)
+        except TypeError as error:
+            print("refused" if "has the transaction" in str(error) else error)
+        if name == "django":
+            bare.close()
 
 
 if "async" in name:

@@ -106,13 +106,15 @@ async def execute_async(db: object, text: str, values: Values) -> Rows:
 
 
 def lacks_transaction(db: Any) -> bool:
-    """Whether the driver beneath `db` shows that its last statement ran outside a transaction."""
+    """Whether the driver beneath `db` shows no transaction. Its next statement may begin one."""
     with suppress(Exception):
+        if _has(db, "ensure_connection") and db.connection is None:
+            return True  # Django connects with the first statement.
         db = getattr(db, "sync_connection", db)
         if not hasattr(db, "driver_connection"):
             db = getattr(db, "connection", db)
         db = getattr(db, "driver_connection", db)
         if _has(type(db), "fetchrow"):
             return _has(db, "acquire") or not db.is_in_transaction()
-        return bool(db.info.transaction_status == 0)
+        return bool(db.info.transaction_status == 0 and getattr(db, "autocommit", True))
     return False

@@ -47,6 +47,8 @@ END $$"""
 INSERT = """INSERT INTO ayder_outbox (topic, key, value, headers) VALUES (%s, %s, %s, %s::text ||
   coalesce((ceil(extract(epoch FROM clock_timestamp()) * 1000)::bigint + %s::text::bigint)::text
     || '"}', ''))"""
+# SQLAlchemy over asyncpg, and a `with` block of psycopg 2, begin only with a statement.
+PROBE = "SELECT 1"
 
 
 class OutboxOptions(TypedDict, total=False):
@@ -67,13 +69,6 @@ class _Table(Generic[R]):
             self._client._core.warn(
                 "A row of the outbox was written before its session's changes, so jobs of one key "
                 "can swap: call flush() first. In the hook after_flush, pass session.connection()"
-            )
-
-    def _warn_if_committed(self, db: object) -> None:
-        if lacks_transaction(db):
-            self._client._core.warn(
-                "A row of the outbox was written outside a transaction, so no rollback undoes it: "
-                "pass the transaction"
             )
 
     def _row(self, topic: str, value: object, options: OutboxOptions) -> Values:
@@ -115,8 +110,10 @@ class Outbox(_Table[R]):
         with self._client._tracing.sending(topic, 1):
             self._warn_if_early(db, options)
             row, db = self._row(topic, value, options), connection_of(db)
+            if lacks_transaction(db):
+                execute(db, PROBE, ())
+                _check_transaction(db)
             execute(db, INSERT, row)
-            self._warn_if_committed(db)
 
     def relay(self, connect: Callable[[], object], *, on_error: OnError | None = None) -> R:
         """Starts to move committed rows to their topics, each once. Several relays take turns.
@@ -142,8 +139,10 @@ class AsyncOutbox(_Table[R]):
         with self._client._tracing.sending(topic, 1):
             self._warn_if_early(db, options)
             row, db = self._row(topic, value, options), await async_connection_of(db)
+            if lacks_transaction(db):
+                await execute_async(db, PROBE, ())
+                _check_transaction(db)
             await execute_async(db, INSERT, row)
-            self._warn_if_committed(db)
 
     def relay(
         self, connect: Callable[[], Awaitable[object]], *, on_error: OnError | None = None
@@ -153,6 +152,14 @@ class AsyncOutbox(_Table[R]):
         `connect` opens a connection for the relay alone, and is called again after a failure.
         """
         return self._start(Relaying(self._client, Awaited(connect), on_error))
+
+
+def _check_transaction(db: object) -> None:
+    if lacks_transaction(db):
+        raise TypeError(
+            "The outbox needs the object that has the transaction, or no rollback would undo its "
+            "row. Without a transaction, use ayder.produce"
+        )
 
 
 def _text_of(name: str, value: object, encoder: Encoder = dumps) -> str:

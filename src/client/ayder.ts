@@ -147,7 +147,11 @@ export class Ayder {
   ): Promise<TransactionResult> {
     checkTransact(options);
     const txn = new Transaction(this.#tracing?.stamp());
-    await build(txn);
+    try {
+      await build(txn);
+    } finally {
+      Transaction.seal(txn);
+    }
     if (!txn.isEmpty) return store(this.cluster, txn, options);
     // The node takes no transaction without a change, so a read checks the conditions.
     const entries = await this.keys.getMany(

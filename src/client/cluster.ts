@@ -27,6 +27,7 @@ import { isControlFlow, noStore } from "./hosts.ts";
 import type { LateReplies } from "./late-replies.ts";
 import { bodyOf } from "./messages.ts";
 import { fragilePathOf } from "./paths.ts";
+import { roundedIn } from "./rounding.ts";
 import { ownConnection, SilenceWatch } from "./silence.ts";
 import { untraced } from "./untraced.ts";
 import { after, onAbort, orAbort, pause } from "./waiting.ts";
@@ -186,9 +187,15 @@ export class Cluster {
     return reply;
   }
 
-  /** Makes a call and parses its JSON reply. */
-  async json<T>(call: Call): Promise<T> {
+  /**
+   * Makes a call and parses its JSON reply.
+   * @param remedy For a reply with users' numbers: what to do about an integer that would be rounded, and is refused.
+   */
+  async json<T>(call: Call, remedy?: string): Promise<T> {
     const text = await this.text(call);
+    const digits = remedy && roundedIn(text);
+    if (digits)
+      throw new RangeError(`A number cannot hold the integer ${digits.slice(0, 40)}: ${remedy}`);
     try {
       return JSON.parse(text) as T;
     } catch (cause) {

@@ -265,6 +265,7 @@ export class Consumer {
     const span = page.length > 0 ? this.#tracing?.consuming(topic, group, page) : undefined;
     const txn = new Transaction(this.#tracing?.stamp(span));
     const failure = await this.#handle(page, txn, lost, span);
+    Transaction.seal(txn);
     span?.end(failure);
     const { signal } = this.#abandoning;
     if (signal.aborted) return false;

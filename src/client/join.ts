@@ -43,7 +43,10 @@ export async function* join<Left, Right>(
   const path = `/broker/join?consistency=linearizable&timeout_ms=${nodeMs}${skipDeleted ? "&strict=0" : ""}`;
   for (let { cursor = "start" } = options; ; ) {
     const call = { path, body: { ...request, cursor }, isRepeatable: true, signal, timeoutMs };
-    const page = await cluster.json<JoinPage<Left, Right>>(call);
+    const page = await cluster.json<JoinPage<Left, Right>>(
+      call,
+      "leave its field out of emit, or join with sql and select it with ::varchar",
+    );
     yield page;
     if (page.stats.covers === "all") return;
     ({ cursor } = page);

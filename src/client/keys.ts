@@ -11,6 +11,7 @@ import {
   type Expiry,
   store,
   Transaction,
+  ttlOf,
   WRITE_OPTIONS,
   type WriteOptions,
 } from "./transaction.ts";
@@ -232,8 +233,8 @@ export class Keys {
 
   #write<T>(method: string, place: KeyName, options: KeyWriteOptions & Expiry, body?: Uint8Array) {
     checkWrite(options);
-    const { cas, ttlMs, idempotencyKey = randomName(), signal, timeoutMs } = options;
-    const query = queryOf({ cas, ttl_ms: ttlMs, idempotency_key: idempotencyKey });
+    const { cas, idempotencyKey = randomName(), signal, timeoutMs } = options;
+    const query = queryOf({ cas, ttl_ms: ttlOf(options), idempotency_key: idempotencyKey });
     const path = `${place.path}/${segmentOf(place.rest)}${query}`;
     return this.#cluster.heeding<T>({ method, path, body, isRepeatable: true, signal, timeoutMs });
   }

@@ -126,7 +126,8 @@ export class Member {
     query = "",
   ): Promise<void> {
     const { topic, group } = this;
-    txn.commit({ topic, group, offsets, member: this.#name, generation: this.#generation });
+    const commit = { topic, group, offsets, member: this.#name, generation: this.#generation };
+    Transaction.amend(txn, () => txn.commit(commit));
     return this.#fenced(store(this.cluster, txn, { signal }, query));
   }
 

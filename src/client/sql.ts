@@ -49,7 +49,10 @@ export async function sql<Row>(
   });
   const path = "/broker/sql?consistency=linearizable";
   const call = { path, body, isRepeatable: true, signal, timeoutMs };
-  const { columns, rows, stats } = await cluster.json<Wire.SqlReply>(call);
+  const { columns, rows, stats } = await cluster.json<Wire.SqlReply>(
+    call,
+    "select it as text with ::varchar, or rounded with ::double",
+  );
   const named = (row: readonly unknown[]) =>
     Object.fromEntries(columns.map((name, at) => [name, row[at]])) as Row;
   return { columns, rows: rows.map(named), stats };

@@ -89,7 +89,15 @@ export type StoreOptions = WriteOptions & Pick<Call, "isOptional">;
 
 /** When a key expires. */
 export interface Expiry {
+  /** Above 0, and rounded up. Default: never. */
   readonly ttlMs?: number | undefined;
+}
+
+/** The `ttl_ms` of a key. The node would read a remaining time of 0 as "never". */
+export function ttlOf({ ttlMs }: Expiry): number | undefined {
+  if (ttlMs === undefined || ttlMs === null) return undefined;
+  if (ttlMs > 0) return Math.ceil(ttlMs);
+  throw new TypeError(`ttlMs must be above 0, not ${ttlMs}. Without it, a key never expires`);
 }
 
 /** The names of `RecordOptions`, for `optionCheck`. */
@@ -173,9 +181,32 @@ export class Transaction {
   readonly #unschedule = new Map<string, object>();
   readonly #close = new Set<string>();
   readonly #stamp: Stamp | undefined;
+  #isSealed = false;
 
   constructor(stamp?: Stamp) {
     this.#stamp = stamp;
+  }
+
+  /** Makes later changes throw, because nothing would store them. @internal */
+  static seal(txn: Transaction): void {
+    txn.#isSealed = true;
+  }
+
+  /** Seals a transaction after a change by the client itself, which it takes even if it is sealed. @internal */
+  static amend(txn: Transaction, change: () => unknown): void {
+    txn.#isSealed = false;
+    try {
+      change();
+    } finally {
+      txn.#isSealed = true;
+    }
+  }
+
+  #checkOpen(): void {
+    if (this.#isSealed)
+      throw new TypeError(
+        "The transaction has been sent or given up, so this change would be lost: await all that uses txn before its function returns",
+      );
   }
 
   /** The reverse of `toJSON`, for an empty transaction. */
@@ -196,12 +227,14 @@ export class Transaction {
 
   /** Stores nothing unless the key has this `cas`; 0: unless it does not exist. */
   expect(key: string, cas: number): this {
+    this.#checkOpen();
     this.#expect.push({ kv: key, cas });
     return this;
   }
 
   /** Appends a record. The topic must exist, except in the transaction of a job. */
   produce(topic: string, value: Value, options: RecordOptions = {}): this {
+    this.#checkOpen();
     checkRecord(options);
     this.#produce.push({ topic, ...wireRecord(value, this.#stamp?.(options) ?? options) });
     return this;
@@ -209,12 +242,13 @@ export class Transaction {
 
   /** Sets a key. It replaces an earlier change of that key in this transaction. */
   put(key: string, value: Value, options: Expiry = {}): this {
+    this.#checkOpen();
     checkExpiry(options);
     const change = {
       op: "put",
       key,
       ...memberOf("value", contentOf(value)),
-      ttl_ms: options.ttlMs,
+      ttl_ms: ttlOf(options),
     } as const;
     this.#keys.set(key, change);
     return this;
@@ -222,6 +256,7 @@ export class Transaction {
 
   /** Deletes a key. It replaces an earlier change of that key in this transaction. */
   delete(key: string, options?: Record<string, never>): this {
+    this.#checkOpen();
     for (const name in options)
       throw new TypeError(`txn.delete has no option ${name}. A condition needs txn.expect`);
     const change = { op: "delete", key } as const;
@@ -231,14 +266,16 @@ export class Transaction {
 
   /** Takes back this transaction's change of a key. */
   forget(key: string): this {
+    this.#checkOpen();
     this.#keys.delete(key);
     return this;
   }
 
   /** Adds a whole number to a counter. Several additions to one key become one. */
   add(key: string, by = 1, options: Expiry = {}): this {
+    this.#checkOpen();
     checkExpiry(options);
-    const { ttlMs } = options;
+    const ttlMs = ttlOf(options);
     const earlier = this.#keys.get(key) ?? { op: "add", by: 0 };
     if (earlier.op !== "add")
       throw new TypeError(`The transaction has a ${earlier.op} of ${key} already`);
@@ -254,18 +291,21 @@ export class Transaction {
 
   /** Commits offsets of a group. */
   commit(commit: Commit): this {
+    this.#checkOpen();
     this.#commit.push(commit);
     return this;
   }
 
   /** Acknowledges a job of a work queue. Stores nothing if its lease is over. */
   ack(job: { readonly topic: string; readonly group: string; readonly lease: string }): this {
+    this.#checkOpen();
     this.#settle.push({ topic: job.topic, group: job.group, ack: [job.lease] });
     return this;
   }
 
   /** Sets a schedule or a timer. The topic must exist. It replaces an earlier change of that schedule in this transaction. */
   schedule(topic: string, name: string, settings: ScheduleSettings): this {
+    this.#checkOpen();
     const id = JSON.stringify([topic, name]);
     this.#schedule.set(id, { topic, name, ...wireSchedule(settings) });
     this.#unschedule.delete(id);
@@ -274,6 +314,7 @@ export class Transaction {
 
   /** Cancels a schedule or a timer, if it exists. It replaces an earlier change of that schedule in this transaction. */
   unschedule(topic: string, name: string): this {
+    this.#checkOpen();
     const id = JSON.stringify([topic, name]);
     this.#unschedule.set(id, { topic, name });
     this.#schedule.delete(id);
@@ -282,6 +323,7 @@ export class Transaction {
 
   /** Closes a topic, after the records that this transaction gives it. */
   close(topic: string): this {
+    this.#checkOpen();
     this.#close.add(topic);
     return this;
   }

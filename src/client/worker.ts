@@ -423,6 +423,7 @@ export class Worker {
         if (this.#policy?.isIsolated) hold.isolated = handled;
         Promise.resolve(handled).then(resolve, reject);
       });
+      Transaction.seal(txn);
       span?.end();
       hold.cut = undefined;
       if (hold.verdict?.kind === "reject" && !txn.isEmpty)
@@ -432,7 +433,7 @@ export class Worker {
       if (hold.verdict === undefined && !txn.isBare && !hold.isCancelled) {
         const { signal } = this.#abandoning;
         const store: Store = (options) => storeCreating(cluster, txn, { ...options, signal });
-        txn.ack(job);
+        Transaction.amend(txn, () => txn.ack(job));
         const refusal = await (this.#policy?.store?.(job, txn, store) ?? store());
         isStored = refusal === undefined;
         // Another attempt would repeat what the handler does, and be refused again.
@@ -442,6 +443,7 @@ export class Worker {
         }
       }
     } catch (error) {
+      Transaction.seal(txn);
       span?.end({ error });
       hold.cut = undefined;
       if (hold.verdict === undefined) job.retry({ reason: error ?? "Failed" });

@@ -3,6 +3,8 @@
 import asyncio
 import threading
 import time
+from contextlib import suppress
+from functools import partial
 
 import pytest
 
@@ -226,3 +228,50 @@ def test_a_consumer_begins_late_pauses_and_seeks(ayder, name, until):
         until(lambda: len(seen) == 3)
 
     assert seen == ["new", "old", "new"]
+
+
+@pytest.mark.parametrize("ending", ["sent", "empty", "given up"])
+def test_a_transaction_that_has_ended_refuses_changes(node, ayder, name, until, ending):
+    ended = []
+
+    def handle(_, txn):
+        ended.append(txn)
+        if ending == "given up":
+            raise KeyError
+        if ending == "sent":
+            txn.add(f"{name}/sum")
+
+    async def transact():
+        async with AsyncAyder(node.url).transact() as txn:
+            handle(None, txn)
+
+    ayder.produce(name, 1)
+    with suppress(KeyError), ayder.transact() as txn:
+        handle(None, txn)
+    with suppress(KeyError):
+        asyncio.run(transact())
+    ayder.work(name, "q", handle, queue={"max_attempts": 1}, until_empty=True).wait()
+    with ayder.consume(name, "g", handle):
+        until(lambda: len(ended) >= 4)
+
+    for txn in ended:
+        for change in (
+            partial(txn.expect, "n/k", 0),
+            partial(txn.produce, name, 1),
+            partial(txn.put, "n/k", 1),
+            partial(txn.delete, "n/k"),
+            partial(txn.add, "n/k"),
+            partial(txn.schedule, name, "s", every=1),
+            partial(txn.unschedule, name, "s"),
+            partial(txn.close, name),
+        ):
+            with pytest.raises(RuntimeError, match="sent or given up"):
+                change()
+
+
+def test_a_key_s_remaining_time_never_means_for_ever(ayder, name, until):
+    for change in (ayder.keys.put, ayder.keys.add):
+        with pytest.raises(ValueError, match="above 0"):
+            change(f"{name}/k", 1, ttl=0)
+    ayder.keys.put(f"{name}/k", 1, ttl=1e-9)
+    until(lambda: ayder.keys.get(f"{name}/k") is None, 5)

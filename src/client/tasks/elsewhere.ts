@@ -81,6 +81,8 @@ export function begin(
         verdict: hold.verdict,
         error: isAbort ? undefined : (traceOf(error) ?? reasonOf(error)),
       };
+    } finally {
+      Transaction.seal(txn);
     }
   };
   return {

@@ -58,6 +58,7 @@ export async function runInline<Result>(
     } catch (error) {
       if (hold.verdict === undefined) job.retry({ reason: error ?? "Failed" });
     }
+    Transaction.seal(txn);
     if (hold.verdict === undefined) {
       outcome = storedOf(definition, result);
       break;
@@ -72,6 +73,7 @@ export async function runInline<Result>(
       await hooked(true, (args) =>
         definition.onDead?.(args, { reason, attempts: attempt, id }, txn),
       );
+    Transaction.seal(txn);
     outcome = { error: { code: "task_failed", message: reason } };
   }
   const ended = outcome;

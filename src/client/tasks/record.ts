@@ -7,6 +7,7 @@ import { bytesOf, contentOf, keyIfText, type Message } from "../messages.ts";
 import type { Outbox } from "../outbox.ts";
 import type { Producer } from "../producer.ts";
 import type { Queues } from "../queues.ts";
+import { roundedIn } from "../rounding.ts";
 import type { Schedules } from "../schedules.ts";
 import type { Topics } from "../topics.ts";
 
@@ -127,13 +128,7 @@ export function recordOf(name: string, args: unknown, id: string | undefined, pr
 
 /** Why the arguments of a task cannot be handed to its handler: `JSON.parse` would round an integer. Otherwise undefined. */
 export function roundingIn(json: string): string | undefined {
-  if (!/\d{16}/.test(json)) return undefined;
-  const bare = json.replace(/\\./g, "").replace(/"[^"]*"/g, "");
-  // JavaScript prints a large number with its shortest digits, and not with its exact ones.
-  const isRounded = (digits: string): boolean =>
-    digits.length > 308 ||
-    (`${Number(digits)}` !== digits && BigInt(Number(digits)) !== BigInt(digits));
-  const digits = bare.match(/(?<![\d.])\d{16,}(?![\d.eE])/g)?.find(isRounded);
+  const digits = roundedIn(json);
   return digits && `A number cannot hold the argument ${digits.slice(0, 40)}: send it as a string`;
 }
 

@@ -15,7 +15,7 @@
 
 import { AyderError, isKeysFull } from "../errors.ts";
 import { holdOf, type Job, reasonOf, type Verdict } from "../job.ts";
-import type { Transaction } from "../transaction.ts";
+import { Transaction } from "../transaction.ts";
 import type { JobHandler, Policy, Store } from "../work-options.ts";
 import {
   afterFailure,
@@ -163,9 +163,10 @@ export class Runner implements Omit<Policy, "prepare"> {
     const refusal = result && (await refusalBy(store));
     if (result === undefined || refusal === undefined) return result ? undefined : store();
     this.#deps.report(refusal, job);
-    txn.put(result.key, unavailable(job, refusal), { ttlMs: result.ttlMs });
+    const { key, ttlMs } = result;
+    Transaction.amend(txn, () => txn.put(key, unavailable(job, refusal), { ttlMs }));
     if (!isKeysFull(refusal) && (await refusalBy(store)) === undefined) return undefined;
-    txn.forget(result.key);
+    Transaction.amend(txn, () => txn.forget(key));
     return store();
   }
 

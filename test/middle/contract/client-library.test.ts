@@ -5,7 +5,12 @@ import { getEventListeners } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Ayder, type AyderOptions, type KeyEvent } from "../../../src/client/mod.ts";
+import {
+  Ayder,
+  type AyderOptions,
+  type KeyEvent,
+  type Transaction,
+} from "../../../src/client/mod.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
 
 const dataDir = mkdtempSync(join(tmpdir(), "ayder-client-"));
@@ -398,4 +403,81 @@ test("a tombstone, an event time and a list of headers come back as they were wr
     [true, "", 7, headerList],
     [false, "null", undefined, [{ name: "a", value: Uint8Array.of(49) }]],
   ]);
+});
+
+describe("what would be lost is refused", () => {
+  const CHANGES: readonly ((txn: Transaction) => unknown)[] = [
+    (txn) => txn.expect("late/k", 0),
+    (txn) => txn.produce("late", 1),
+    (txn) => txn.put("late/k", 1),
+    (txn) => txn.delete("late/k"),
+    (txn) => txn.forget("late/k"),
+    (txn) => txn.add("late/k"),
+    (txn) => txn.commit({ topic: "late", group: "g", offsets: {} }),
+    (txn) => txn.ack({ topic: "late", group: "g", lease: "" }),
+    (txn) => txn.schedule("late", "s", { everyMs: 1000 }),
+    (txn) => txn.unschedule("late", "s"),
+    (txn) => txn.close("late"),
+  ];
+
+  test("a change of a transaction that is sent, empty or given up", async () => {
+    const ended: Transaction[] = [];
+    const endings = [(txn: Transaction) => txn.add("late/sum"), () => 0, () => Promise.reject(0)];
+    const onError = (): void => undefined;
+    for (const [at, end] of endings.entries()) {
+      const [topic, handled] = [`late-${at}`, Promise.withResolvers<void>()];
+      const handle = (_: unknown, txn: Transaction): unknown => ended.push(txn) && end(txn);
+      await ayder.produce(topic, 1);
+      await ayder.transact((txn) => handle(0, txn)).catch(onError);
+      const queue = { maxAttempts: 1 };
+      await ayder.work(topic, "q", handle, { queue, untilEmpty: true, onError }).done;
+      const consumer = ayder.consume(
+        topic,
+        "g",
+        (page, txn) => handled.resolve() ?? handle(page, txn),
+        { onError },
+      );
+      await handled.promise;
+      await consumer.stop();
+      await ayder
+        .tasks("late", { inline: true })
+        .define("t", (_, job, txn) => handle(job, txn), { attempts: 1 })
+        .send({});
+    }
+
+    expect(ended.length).toBeGreaterThanOrEqual(12);
+    for (const txn of ended)
+      for (const change of CHANGES) expect(() => change(txn)).toThrow("sent or given up");
+    expect((await ayder.keys.get("late/sum"))?.json<number>()).toBe(3);
+  }, 60_000);
+
+  test("an integer of SQL or of a join that a number cannot hold", async () => {
+    const id = "1234567890123456789";
+    await ayder.produce("long_ids", `{"id":${id},"safe":9007199254740991,"k":"a"}`, { key: "a" });
+    const side = { topic: "long_ids", offset: 0 };
+    const join = { left: side, right: side, on: { left_keys: ["k"], right_keys: ["k"] } };
+
+    await expect(ayder.sql("select id from long_ids")).rejects.toThrow(id);
+    await expect(ayder.sql("select -id from long_ids")).rejects.toThrow(id);
+    await expect(ayder.join(join).next()).rejects.toThrow(id);
+    const emit = { left_fields: ["safe"], right_fields: ["k"] };
+    expect((await ayder.join({ ...join, emit }).next()).value?.rows).toHaveLength(1);
+    const { rows } = await ayder.sql(
+      "select id::varchar as id, safe, id::double as near, 1 / 3 as third from long_ids",
+    );
+    expect(rows).toMatchObject([{ id, safe: 9_007_199_254_740_991, near: Number(id) }]);
+  });
+
+  test("a key's remaining time that is over, or is no number", async () => {
+    for (const ttlMs of [0, -1, Number.NaN]) {
+      await expect(ayder.keys.put("ttl/k", 1, { ttlMs })).rejects.toThrow("above 0");
+      await expect(ayder.keys.add("ttl/k", 1, { ttlMs })).rejects.toThrow("above 0");
+      await expect(ayder.transact((txn) => txn.put("ttl/k", 1, { ttlMs }))).rejects.toThrow(
+        "above 0",
+      );
+    }
+    await ayder.keys.put("ttl/k", 1, { ttlMs: 0.4 });
+    await Bun.sleep(50);
+    expect(await ayder.keys.get("ttl/k")).toBeUndefined();
+  });
 });

@@ -206,7 +206,10 @@ class AsyncAyder(Client):
     async def transact(self, *, idempotency_key: str | None = None) -> AsyncIterator[Transaction]:
         """Stores all that the block adds to the transaction, or nothing."""
         txn = Transaction(self._tracing, self._core.encoder)
-        yield txn
+        try:
+            yield txn
+        finally:
+            txn._seal()
         await runtime().defer(_keys.transact(self._core, txn, idempotency_key), self._core.timeout)
 
     def work(

@@ -203,7 +203,10 @@ class Ayder(Client):
     def transact(self, *, idempotency_key: str | None = None) -> Iterator[Transaction]:
         """Stores all that the block adds to the transaction, or nothing."""
         txn = Transaction(self._tracing, self._core.encoder)
-        yield txn
+        try:
+            yield txn
+        finally:
+            txn._seal()
         runtime().block(_keys.transact(self._core, txn, idempotency_key), self._core.timeout)
 
     def work(

@@ -244,6 +244,7 @@ class Consuming(Service):
         """Hands a part to the handler and commits it. False: the page must be read again."""
         txn = Transaction(self._tracing, self._cluster.encoder)
         failure = await self._handle(part, txn, lost) if part.records else None
+        txn._seal()
         if (fatal := fatal_of(failure)) is not None:
             self._fail(fatal)
         if self._is_abandoned or fatal is not None:

@@ -86,7 +86,11 @@ def seconds_of(duration: Duration) -> float:
 
 
 def ms_of(duration: Duration | None) -> int | None:
-    return None if duration is None else math.ceil(round(seconds_of(duration) * 1000, 3))
+    """Rounds up. Only 0 gives 0, which often means "no limit"."""
+    if duration is None:
+        return None
+    seconds = seconds_of(duration)
+    return max(math.ceil(round(seconds * 1000, 3)), int(seconds > 0))
 
 
 def time_ms(time: datetime | None) -> int | None:

@@ -57,6 +57,13 @@ def wire_schedule(settings: ScheduleSettings, encoder: Encoder) -> Wire:
     )
 
 
+def _ttl_ms(ttl: Duration | None) -> int | None:
+    """The node would read a remaining time of 0 as "never"."""
+    if (ms := ms_of(ttl)) == 0:
+        raise ValueError(f"ttl must be above 0, not {ttl!r}. Without it, a key never expires")
+    return ms
+
+
 def check_names(what: str, options: object, shape: type) -> None:
     """Refuses a misspelt option, as a function refuses an unknown argument."""
     if not isinstance(options, dict):
@@ -94,28 +101,48 @@ class Transaction:
         self._keys: dict[str, Wire] = {}
         self._schedules: dict[tuple[str, str], Wire | None] = {}
         self._closed: list[str] = []
+        self._is_sealed = False
+
+    def _seal(self) -> None:
+        """Makes later changes raise, because nothing would store them."""
+        self._is_sealed = True
+
+    def _open(self) -> Transaction:
+        """Called last before a change, because another thread may seal the transaction."""
+        if self._is_sealed:
+            raise RuntimeError(
+                "The transaction has been sent or given up, so this change would be lost: "
+                "finish all that uses txn before its block or its handler ends"
+            )
+        return self
+
+    def _copy(self) -> Transaction:
+        """An open transaction with the same changes, to which the client can add its own."""
+        txn = Transaction(self._tracing, self._encoder)
+        txn._load([part.copy() for part in self._dump()])
+        return txn
 
     def expect(self, key: str, cas: int) -> Transaction:
         """Stores nothing unless the key has this version; 0: unless it has no value."""
-        self._expect.append({"kv": key, "cas": cas})
+        self._open()._expect.append({"kv": key, "cas": cas})
         return self
 
     def produce(self, topic: str, value: object, **options: Unpack[RecordOptions]) -> Transaction:
         """Appends a record. The topic must exist, except in a worker's transaction."""
         check_names("txn.produce", options, RecordOptions)
         record = Record(value, **options).wire(self._tracing.headers(), self._encoder)
-        self._produce.append({"topic": topic, **record})
+        self._open()._produce.append({"topic": topic, **record})
         return self
 
     def put(self, key: str, value: object, *, ttl: Duration | None = None) -> Transaction:
         """Sets a key, in the place of an earlier change of it in this transaction."""
         field = field_of("value", value, self._encoder)
-        self._keys[key] = {"op": "put", **field, **given(ttl_ms=ms_of(ttl))}
+        self._open()._keys[key] = {"op": "put", **field, **given(ttl_ms=_ttl_ms(ttl))}
         return self
 
     def delete(self, key: str) -> Transaction:
         """Deletes a key, in the place of an earlier change of it in this transaction."""
-        self._keys[key] = {"op": "delete"}
+        self._open()._keys[key] = {"op": "delete"}
         return self
 
     def add(self, key: str, by: int = 1, *, ttl: Duration | None = None) -> Transaction:
@@ -123,22 +150,22 @@ class Transaction:
         earlier = self._keys.get(key, {"op": "add", "by": 0})
         if earlier["op"] != "add":
             raise TypeError(f"The transaction has a {earlier['op']} of {key} already")
-        self._keys[key] = earlier | given(by=earlier["by"] + by, ttl_ms=ms_of(ttl))
+        self._open()._keys[key] = earlier | given(by=earlier["by"] + by, ttl_ms=_ttl_ms(ttl))
         return self
 
     def schedule(self, topic: str, name: str, **settings: Unpack[ScheduleSettings]) -> Transaction:
         """Sets a schedule or a timer. The topic must exist, except in a worker's transaction."""
-        self._schedules[topic, name] = wire_schedule(settings, self._encoder)
+        self._open()._schedules[topic, name] = wire_schedule(settings, self._encoder)
         return self
 
     def unschedule(self, topic: str, name: str) -> Transaction:
         """Cancels a schedule or a timer, if it exists."""
-        self._schedules[topic, name] = None
+        self._open()._schedules[topic, name] = None
         return self
 
     def close(self, topic: str) -> Transaction:
         """Closes a topic, after the records that this transaction gives it."""
-        self._closed.append(topic)
+        self._open()._closed.append(topic)
         return self
 
     def _dump(self) -> list[Any]:

@@ -444,6 +444,7 @@ class Working(Workforce):
         return await store_creating(self._cluster, txn, settle=[settle]) or True
 
     async def _judge(self, hold: Hold, txn: Transaction, failure: BaseException | None) -> Ending:
+        txn._seal()
         job = hold.job
         verdict = hold.verdict or job._verdict
         if job.is_cancelled and fatal_of(failure) is None:

@@ -159,6 +159,7 @@ class Parent:
         self._channel.send("begun")
         self._handlers[call.is_async].start(attempt, span, call)
         failure = await attempt.failure
+        txn._seal()
         if call.run is not None:
             if call.run._writing is not None:
                 self._channel.send("clock", runs=False)

@@ -144,6 +144,7 @@ async def run_inline(space: Space, send: Prepared[Any], offset: int, call: Calle
         await call(
             space.hooks.running(on_dead, RunInfo(task.name, send.id, args, run.job, txn, True))
         )
+    txn._seal()
     status = status_of(error_outcome("task_failed", reason), attempt)
     return Inline(place, status, progress, _changed(txn))
 
@@ -178,4 +179,5 @@ async def _attempt(
         run.job._verdict = run.job._verdict or ("retry", failure_of(error))
         return None
     finally:
+        run.txn._seal()
         current.reset(token)

@@ -266,6 +266,7 @@ class TaskWorking(_Serving):
             return True
         why = outcome if isinstance(outcome, Exception) else None
         stored: bool | AyderError = False
+        txn = txn._copy()
         while stored is not True:
             is_last = why is not None
             try:

@@ -367,7 +367,11 @@ test("a command says what it has not done, and a dry run changes nothing", async
   expect(
     await run("ayder topics create t && ayder queue create t q && ayder consume t"),
   ).toMatchObject(quiet);
-  expect(await run("ayder topics create t --ttl 1d")).toMatchObject(said("--ttl is not applied"));
+  expect(await run("ayder topics create t --ttl 1d")).toMatchObject(
+    said("--ttl is not applied", 1),
+  );
+  expect(await run("ayder topics create t --partitions 2")).toMatchObject(said("--partitions", 1));
+  expect(await run("ayder topics create t --cleanup compact")).toMatchObject(said("policy", 1));
   expect(await run("ayder consume typo")).toMatchObject(said("The topic typo does not exist"));
   expect(await run("ayder queue redrive t --origin typo")).toMatchObject(said("typo does not"));
   expect(await run("ayder export --data data --topic typo")).toMatchObject(said("topic typo"));
@@ -400,5 +404,9 @@ test("a command says what it has not done, and a dry run changes nothing", async
   expect(linesOf(out)).toMatchObject([{ stored: 1 }, { stored: 2 }]);
   expect(await run("ayder import t a.csv; ayder import t a.csv --text v")).toMatchObject(
     said("imported with other options", 64),
+  );
+  const same = "ayder topics create same --ttl 1d --setting max.message.bytes=9000";
+  expect(await run(`${same} && ${same} && ayder topics create same --partitions 9`)).toMatchObject(
+    quiet,
   );
 }, 300_000);

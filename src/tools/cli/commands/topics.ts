@@ -125,16 +125,15 @@ function create(topic: string, values: Values): Plan {
     request,
     run: async (session) => {
       const reply = await sendForJson<Wire.TopicCreated>(session, request);
-      const { partitions } = reply;
-      printOutcome(
-        session,
-        reply,
-        `The topic ${topic} has ${partitions} partition${partitions === 1 ? "" : "s"}`,
-      );
-      for (const setting of reply.differs ?? [])
-        session.output.complain(
-          `The topic ${topic} exists, so ${KEPT[setting] ?? `its ${setting} stays: use ayder topics set`}`,
+      const { partitions, differs = [] } = reply;
+      const outcome = `The topic ${topic} has ${partitions} partition${partitions === 1 ? "" : "s"}`;
+      const kept = differs.map((name) => KEPT[name] ?? `its ${name} stays: use ayder topics set`);
+      if (kept.length > 0)
+        throw new FatalError(
+          "check_failed",
+          `${outcome} and other settings, so ${kept.join("; ")}`,
         );
+      printOutcome(session, reply, outcome);
     },
   };
 }

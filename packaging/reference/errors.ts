@@ -74,7 +74,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
   nothing_stored:
     "The topic's settings exclude them all. The message has the reason for the first.",
   idempotency_key_reused:
-    'This one is not stored. Only with `idempotency_key` in the URL of a produce, or in a single record of a batch, a reused key gives `"duplicate":true` and `"differs":true` instead.',
+    'This one is not stored. Only with `idempotency_key` in the URL of a produce, or in a single record of a batch, a reused key gives `"duplicate":true` and `"differs":true` instead. A hook of the scheme `hmac` gives this error for [another body under a known id](../guides/webhooks.md#duplicate-webhooks).',
   limit_exceeded:
     "`limit` names it, and `max` is its value. In a [query](limits.md#queries-and-joins), a join or SQL, that is `groups`, `state_bytes`, `pairs`, `items`, `records`, `reply_bytes`, `cursor_bytes`, `time_ms`, `memory_bytes` or `spill_bytes`: read fewer records, or use fewer groups or a smaller window. If the node cannot create another topic, namespace, group or queue, delete unused ones.",
   event_time_ahead:

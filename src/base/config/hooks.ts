@@ -67,6 +67,7 @@ const SCHEMES = [
     encoding: v.optional(word("hex", "base64"), "hex"),
     prefix: v.optional(v.string("must be a text"), ""),
     id: v.optional(Path),
+    retries_differ: v.optional(v.boolean("must be true or false")),
   }),
   scheme("slack", { tolerance }),
   scheme("zoom", { tolerance: v.optional(Span) }),
@@ -111,6 +112,10 @@ export function hooksOf(
     if (hook.scheme === "hmac" && hook.id === undefined && hook.id_header === undefined)
       return wrong(
         `hooks.${name} must say how a repeat is known: by id, a path in the body; by id_header; or by the body alone with id_header = false, which drops distinct events with equal bodies`,
+      );
+    if (hook.scheme === "hmac" && hook.retries_differ && hook.id === undefined)
+      return wrong(
+        `hooks.${name}.retries_differ needs id: without it, another body is another event`,
       );
     const isLenient = hook.scheme === "mailgun" || hook.scheme === "sendgrid";
     if (isLenient && hook.remember < 2 * hook.tolerance)

@@ -25,6 +25,8 @@ export class HookCounts {
   streak: { readonly count: number; readonly message: string; readonly atMs: number } | undefined;
   /** Unlike `streak`, it outlasts an accepted request. */
   lastRefusal: { readonly message: string; readonly atMs: number } | undefined;
+  /** The Unix time of the last event that was refused for its known id. Accepted requests do not show that this is mended. */
+  reusedIdMs: number | undefined;
 
   accept(isRepeat: boolean, differs = false): void {
     if (differs) this.differing += 1;
@@ -37,6 +39,11 @@ export class HookCounts {
   /** A signed handshake proves the secret. Discord sends one beside each wrong signature with which it tests a hook. */
   greet(): void {
     this.streak = undefined;
+  }
+
+  noteReusedId(): void {
+    this.differing += 1;
+    this.reusedIdMs = Date.now();
   }
 
   refuse(fault: HookFault, message: string): void {
@@ -61,6 +68,11 @@ export class Hooks {
   }
 
   use(hooks: readonly Hook[]): void {
+    // An operator who has changed a hook has answered its problem.
+    for (const hook of hooks) {
+      const counts = this.counts.get(hook.name);
+      if (counts && !Bun.deepEquals(hook, this.get(hook.name))) counts.reusedIdMs = undefined;
+    }
     this.all = hooks;
     this.#byName = new Map(hooks.map((hook) => [hook.name, hook]));
     this.counts = new Map(

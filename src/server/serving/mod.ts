@@ -34,7 +34,7 @@ export {
   waitMsOf,
 } from "./grant.ts";
 export { tokenRights } from "./holders.ts";
-export { type HookFault, Hooks } from "./hooks.ts";
+export { type HookCounts, type HookFault, Hooks } from "./hooks.ts";
 export { searchJobs } from "./job-search.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal, Subscribe } from "./long-polls.ts";

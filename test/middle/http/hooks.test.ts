@@ -50,6 +50,8 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
         ...SENDER_HOOKS,
         rocket: { ...HOOKS.github, topic: "r" },
         "by-id": { ...HOOKS.plain, id: "$.id", id_header: "x-delivery" },
+        shop: { ...HOOKS.plain, id: "$.id" },
+        restamping: { ...HOOKS.plain, id: "$.id", retries_differ: true },
       }),
     );
     node = await startNode({
@@ -128,6 +130,27 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     for (const id of ["a", "b"]) await send("unnamed", { "x-delivery": id });
     await send('\ufeff{"id":"unnamed"}');
     expect(await stored("unnamed")).toHaveLength(3);
+  });
+
+  test("an hmac hook refuses another body under a known id, unless its retries differ", async () => {
+    const send = async (hook: string, id: number, status: string) => {
+      const body = JSON.stringify({ id, status, of: `order-of-${hook}` });
+      return post(node.url, hook, body, await SIGNERS.plain(body));
+    };
+    const raced = await Promise.all(["created", "paid"].map((it) => send("shop", 16, it)));
+    await send("shop", 17, "created");
+    await send("restamping", 17, "created");
+
+    expect(raced.map(({ status }) => status).sort()).toEqual([200, 422]);
+    expect(await send("shop", 17, "paid")).toMatchObject({
+      status: 422,
+      error: "idempotency_key_reused",
+    });
+    expect(await send("shop", 17, "created")).toMatchObject({ status: 200, duplicate: true });
+    expect(await send("restamping", 17, "paid")).toMatchObject({ status: 200, differs: true });
+    expect(await stored("order-of-")).toHaveLength(3);
+    await shows("/admin/problems", "Hook shop has refused another body under a known id");
+    await shows("/metrics", 'ayder_hook_differing_repeats_total{hook="shop"} 2');
   });
 
   test("equal bodies under two delivery ids are two events", async () => {

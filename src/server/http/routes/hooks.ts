@@ -38,7 +38,7 @@ const DOC: RouteDoc = {
   id: "receiveHook",
   summary: "Receive a webhook",
   description:
-    "Verifies the sender's signature over the raw body, and stores the body as one record in the hook's topic. A repeat is answered with `duplicate` and not stored again; `differs` says that its body is not the stored one. Handshakes, the forms of `slack` (an empty 200), and the events of `twilio` (empty TwiML) and `discord` (204), get the reply that their sender needs. A follower passes the request to the leader. Hooks are defined in `RF_HOOKS`; any other name gets `route_not_found`, and a wrong signature `invalid_signature`. The body must not be compressed.",
+    "Verifies the sender's signature over the raw body, and stores the body as one record in the hook's topic. A repeat is answered with `duplicate` and not stored again; `differs` says that its body is not the stored one. A hook of the scheme `hmac` refuses such a request with `idempotency_key_reused`, unless it has `retries_differ`. Handshakes, the forms of `slack` (an empty 200), and the events of `twilio` (empty TwiML) and `discord` (204), get the reply that their sender needs. A follower passes the request to the leader. Hooks are defined in `RF_HOOKS`; any other name gets `route_not_found`, and a wrong signature `invalid_signature`. The body must not be compressed.",
   tag: "records",
   access: "open",
   isLocal: true,
@@ -83,13 +83,14 @@ export function hookRoutes(services: HttpServices): readonly Route[] {
       return succeed(greeting);
     }
     const received = verified.ok
-      ? await receive(services, hook, request, verified.value)
+      ? unlessOther(hook, await receive(services, hook, request, verified.value))
       : fail(verified.error.refusal);
     // A request counts at the node that its sender has reached.
     const isOwn = !(verified.ok && request.headers.has(FORWARDED_BY));
     if (!received.ok) {
       const { code, message = code } = received.error;
       if (isOwn) counts.refuse(verified.ok ? "not_stored" : verified.error.fault, message);
+      if (isOwn && code === "idempotency_key_reused") counts.noteReusedId();
       return received;
     }
     const { partition, offset, isRepeat, differs } = received.value;
@@ -116,6 +117,14 @@ export function hookRoutes(services: HttpServices): readonly Route[] {
     return fail(refuse("invalid_signature", message));
   });
   return [route, handshake];
+}
+
+/** The `id` of an `hmac` hook is its operator's guess. If it names an order and not an event, a 200 would lose the later events. */
+function unlessOther(hook: Hook, received: Received): Received {
+  if (!received.ok || !received.value.differs || hook.scheme !== "hmac" || hook.retries_differ)
+    return received;
+  const message = `An event with this ${hook.id?.join(".") ?? "id"} is stored with another body. The hook needs an id that is unique for each event, or retries_differ = true if this is a retry`;
+  return fail(refuse("idempotency_key_reused", message));
 }
 
 /** Stores a verified request. From here on its memory counts like that of any write to its topic. */

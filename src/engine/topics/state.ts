@@ -72,6 +72,9 @@ import { addPartitions, newTopic, type Topic, withEntry, withNumber } from "./to
 import { recordCountOf, renewStableEnd, TransactionTable } from "./transactions.ts";
 import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
 
+/** Ordinary retries come within this time, so an idempotency key should last as long. */
+const YOUNG_KEY_MS = 60_000;
+
 /** Hears that topics or partitions were added under a name, or removed if the numbers are negative. */
 type OnResize = (name: string, topics: number, partitions: number) => void;
 
@@ -118,6 +121,8 @@ export class TopicsState {
   idempotencyKeysMax = 0;
   /** Number of idempotency keys evicted before their expiry because there were too many: the limit may be too small. */
   keysDroppedEarly = 0;
+  /** The log time of the last such eviction of a key younger than `YOUNG_KEY_MS`, and the age of that key. */
+  readonly youngKeyDropped = { atMs: -Infinity, ageMs: 0 };
   #allTopicsRule: RetentionRule = NO_RULE;
   #partitionCount = 0;
   readonly #outcome = newRemembered();
@@ -334,7 +339,12 @@ export class TopicsState {
       command.bytes.subarray(command.rememberedKeyStart, command.rememberedKeyEnd),
       outcome,
     );
-    this.keysDroppedEarly += this.keys.trim(this.idempotencyKeysMax, expiredMs);
+    const dropped = this.keys.trim(this.idempotencyKeysMax, expiredMs);
+    this.keysDroppedEarly += dropped;
+    const ageMs = outcome.timestampMs - this.keys.droppedTagMax;
+    if (dropped === 0 || ageMs >= YOUNG_KEY_MS) return;
+    this.youngKeyDropped.atMs = outcome.timestampMs;
+    this.youngKeyDropped.ageMs = ageMs;
   }
 
   /** Asserts that a consumer group is not reset past the end of its partition: it would skip the records that are written next. */

@@ -14,6 +14,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
 /** Machines of one type differ a little. */
 const EQUAL_PART = 0.95;
 const OWNERS_NAMED = 3;
+/** A burst that evicts young keys may be over before anyone looks. */
+const EVICTION_KEPT_MS = 600_000;
 
 /** @param leaderBytes The memory of the leader, if it is known. */
 export function* problemsOfMemory(
@@ -44,12 +46,20 @@ export function* problemsOfMemory(
   yield problem(isFull ? "memory_full" : "memory_filling", { node }, message);
 }
 
-/** The problem of a leader whose memory holds fewer idempotency keys than its settings ask for. */
+/** The problem of a leader that evicts young idempotency keys, or whose memory holds fewer than its settings ask for. */
 export function* problemsOfIdempotency(node: string, broker: Broker): Iterable<Problem> {
   const { isLeading, settings, state } = broker.replica;
   const { idempotencyKeysMax, idempotencyTtlMs, keys } = state;
   const isLowered = idempotencyKeysMax < settings.wanted.idempotencyKeysMax;
-  if (!isLeading || !isLowered || keys.size < FULL_PART * idempotencyKeysMax) return;
+  if (!isLeading) return;
+  const { atMs, ageMs } = state.youngKeyDropped;
+  if (broker.now() - atMs < EVICTION_KEPT_MS) {
+    const limit = isLowered ? "for which its memory has room" : "of RF_IDEMPOTENCY_KEYS_MAX";
+    const message = `Node ${node} has evicted idempotency keys after only ${duration(Math.max(1, ageMs))}, at the limit of ${idempotencyKeysMax} ${limit}. A later retry can be stored twice.`;
+    yield problem("idempotency_window_short", { node }, message);
+    return;
+  }
+  if (!isLowered || keys.size < FULL_PART * idempotencyKeysMax) return;
   const windowMs = broker.now() - keys.droppedTagMax;
   if (state.keysDroppedEarly === 0 || windowMs >= idempotencyTtlMs) return;
   const message = `The memory of ${node} has room for ${counted(idempotencyKeysMax, "idempotency key")}. They cover the last ${duration(windowMs)} instead of ${duration(idempotencyTtlMs)}, so a later retry can be stored twice.`;

@@ -16,8 +16,16 @@ const until = (isSo: () => unknown) =>
   waitUntil(`${isSo}`, async () => (await isSo()) || undefined);
 
 /** A node of 64 MiB, whose unit of reserves has 128 KiB. `leave` lets another owner take all but so many bytes. */
-async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }, brokerLimits = {}) {
-  const scene = await startScene({ env: { RF_MEMORY_BYTES: "64MiB", ...env }, brokerLimits });
+async function start(
+  env: Record<string, string> = { RF_BEARER_TOKENS: "dev" },
+  brokerLimits = {},
+  settings = { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1e6 },
+) {
+  const scene = await startScene({
+    env: { RF_MEMORY_BYTES: "64MiB", ...env },
+    brokerLimits,
+    settings,
+  });
   const { pool } = scene.node.serving.shares;
   let ballast = 10 * MIB;
   pool.count({ ballast: () => ballast });
@@ -334,6 +342,31 @@ test.each([
   await keyed("b.t", 10_000, 1000);
   await keyed("a.t", 0, 1000);
   expect(["a.t", "b.t"].map((name) => state.byName(name).nextOffset[0])).toEqual([1000, 20_000]);
+});
+
+test("keys that are evicted within a minute are a problem for a while, also with free memory", async () => {
+  await using node = await start(
+    undefined,
+    {},
+    { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1000 },
+  );
+  const { clock } = node.scene.node.broker.replica.consensus;
+  const told = () => node.told("idempotency_window_short");
+  const passTo = (ms: number) =>
+    Object.assign(clock, {
+      wallMs: () => Date.now() + ms,
+      monotonicMs: () => performance.now() + ms,
+    });
+  await node.keyed("a.t", 0, 1000);
+  passTo(61_000);
+  await node.keyed("a.t", 1000, 1000);
+  expect([node.state.keysDroppedEarly, await told()]).toEqual([1000, undefined]);
+
+  await node.keyed("a.t", 2000, 10);
+  passTo(300_000);
+  expect(await until(told)).toContain("1000 of RF_IDEMPOTENCY_KEYS_MAX");
+  passTo(700_000);
+  await until(async () => (await told()) === undefined);
 });
 
 test("beyond a quarter of the memory, keys leave room for timers, and warn by namespace", async () => {

@@ -42,3 +42,18 @@ test("without io_uring, large writes leave nothing in memory", async () => {
   for (let i = 0; i < 50; i++) await send(node, "POST", "/broker/topics/t/produce-ndjson", body);
   expect(node.peak.mib).toBeWithin(40, 256);
 }, 120_000);
+
+test("four groups read a record of 16 MB of zeros within 512 MiB", async () => {
+  const env = { RF_MEMORY_BYTES: "512MiB", RF_RECORD_BYTES_MAX: "16MiB" };
+  await using node = await startLimited(512, { dataDir: testDirectory(), wrapper: [], env });
+  await send(node, "POST", "/broker/topics/t/produce?partition=0", "\0".repeat(16e6));
+  const read = async (group: string): Promise<number> => {
+    const headers = { authorization: "Bearer dev" };
+    const reply = await fetch(new URL(`/broker/consume/t/${group}`, node.url), { headers });
+    const { messages } = (await reply.json()) as { messages: { value: string }[] };
+    if (reply.status === 503) return Bun.sleep(200).then(() => read(group));
+    return /^\0*$/.test(messages[0]!.value) ? messages[0]!.value.length : -1;
+  };
+  expect(await Promise.all(["a", "b", "c", "d"].map(read))).toEqual([16e6, 16e6, 16e6, 16e6]);
+  expect(node.peak.mib).toBeWithin(96, 450);
+}, 300_000);

@@ -12,6 +12,8 @@ import { streamedReply } from "./streamed-reply.ts";
 
 const encoder = new TextEncoder();
 const NEWLINE = encoder.encode("\n");
+/** A longer chunk is sent in slices of this size. The server would copy all of it, and its reader would look stalled. */
+const SLICE_BYTES = 4 << 20;
 
 /** Replies with a JSON object of any size. */
 export const largeJsonReply = (services: HttpServices, scope: Scope, body: unknown): Outcome =>
@@ -68,6 +70,8 @@ export function bufferedReply(
   let left: readonly Uint8Array[] = pieces;
   /** The chunk of the reply that the HTTP server is sending. */
   let underWay: Uint8Array | undefined;
+  /** The bytes of the next chunk that went in slices. */
+  let slicedBytes = 0;
   const sizeOf = (piece: Uint8Array): number =>
     reuse === undefined ? piece.length : piece.buffer.byteLength;
   let cancelStall = (): void => undefined;
@@ -85,7 +89,10 @@ export function bufferedReply(
         cutOff = () => {
           replyMemory.cutOff += 1;
           logger.info("reader_cut_off", {
-            bytes_left: left.reduce((sum, { length }) => sum + length, underWay?.length ?? 0),
+            bytes_left: left.reduce(
+              (sum, { length }) => sum + length,
+              underWay?.length ?? -slicedBytes,
+            ),
           });
           release();
           controller.error(new Error("The client read nothing for too long"));
@@ -106,9 +113,15 @@ export function bufferedReply(
           controller.close();
           return;
         }
-        left = left.slice(1);
-        underWay = next;
-        controller.enqueue(next);
+        const from = slicedBytes;
+        if (from > 0) held.taken(0);
+        if (next.length - from > SLICE_BYTES) {
+          slicedBytes += SLICE_BYTES;
+          controller.enqueue(next.subarray(from, slicedBytes));
+        } else {
+          [left, underWay, slicedBytes] = [left.slice(1), next, 0];
+          controller.enqueue(from === 0 ? next : next.subarray(from));
+        }
         cancelStall = alarms.after(limits.TAIL_STALL_MS, () => cutOff());
       },
       cancel: release,

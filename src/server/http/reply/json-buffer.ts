@@ -83,6 +83,13 @@ const specialsOf = (word: number): number =>
   (((word ^ 0x5c_5c_5c_5c) - 0x01_01_01_01) | 0) |
   word;
 
+/** The room that `source[start, end)` needs as a JSON string: two bytes for each, as always, and more for each long escape. */
+function escapedBytesMax(source: Uint8Array, start: number, end: number): number {
+  let bytes = 2 * (end - start);
+  for (let i = start; i < end; i++) if ((source[i] as number) < 32) bytes += ESCAPE_BYTES_MAX - 2;
+  return bytes;
+}
+
 /** The bytes of one reply, or of its next chunk. Call `end` when it is no longer needed. */
 export class JsonBuffer {
   /** The number of bytes written. Lower it to take some back. */
@@ -94,8 +101,11 @@ export class JsonBuffer {
 
   /** Makes room for so many bytes, and for `FRAME_BYTES` behind them. */
   reserve(bytes: number): void {
-    const needed = this.length + bytes + FRAME_BYTES + SLACK_BYTES;
-    if (needed > this.#memory.bytes.length) this.#grow(needed);
+    if (!this.#hasRoom(bytes)) this.#grow(this.length + bytes + FRAME_BYTES + SLACK_BYTES);
+  }
+
+  #hasRoom(bytes: number): boolean {
+    return this.length + bytes + FRAME_BYTES + SLACK_BYTES <= this.#memory.bytes.length;
   }
 
   byte(byte: number): void {
@@ -154,7 +164,9 @@ export class JsonBuffer {
         }
       }
       const written = ESCAPES[byte] as ArrayLike<number>;
-      if (written.length > 2) this.reserve(ESCAPE_BYTES_MAX + 2 * (end - i));
+      if (written.length > 2 && !this.#hasRoom(ESCAPE_BYTES_MAX + 2 * (end - i)))
+        // Growing step by step would copy a long string several times, and leave each copy as garbage.
+        this.reserve(ESCAPE_BYTES_MAX + escapedBytesMax(source, i, end));
       for (let j = 0; j < written.length; j++) this.byte(written[j] as number);
     }
   }

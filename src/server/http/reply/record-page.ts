@@ -6,7 +6,7 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { Fetched, PagePart, PageVisitor, ReplyReservation } from "../../serving/mod.ts";
-import { FairPage } from "../../serving/mod.ts";
+import { FairPage, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { damageRefusal } from "../failures.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
@@ -59,6 +59,8 @@ class JsonPage implements PageVisitor<Outcome> {
   readonly #pieces: Uint8Array[] = [];
   /** The memory reservation for the chunks of the page of records while it is being built. */
   #held: ReplyReservation | undefined;
+  /** Whether the first record was left out for want of memory, so that the read must fail. */
+  #isRefused = false;
 
   constructor(
     services: HttpServices,
@@ -83,6 +85,10 @@ class JsonPage implements PageVisitor<Outcome> {
 
   record(cursor: RecordCursor, index: number): void {
     const writer = this.#writer;
+    // With its escapes, a large record can take six times its size. It must not be built only to be refused.
+    if (index === 0 && !this.#isKeysOnly && cursor.valueEnd - cursor.valueStart > SLIGHT_BYTES)
+      this.#isRefused = !this.#services.replyMemory.hasRoom(this.#scope);
+    if (this.#isRefused) return;
     if (index > 0) writer.comma();
     else writer.out.text(BEGINNING);
     if (this.#isKeysOnly) writer.keyRecord(cursor);
@@ -90,6 +96,7 @@ class JsonPage implements PageVisitor<Outcome> {
   }
 
   hasRoom(): boolean {
+    if (this.#isRefused) return false;
     if (this.#writer.out.length < limits.CONSUME_STEP_BYTES) return true;
     const { replyMemory } = this.#services;
     const piece = this.#writer.out.take();
@@ -111,6 +118,7 @@ class JsonPage implements PageVisitor<Outcome> {
 
   finish(count: number): Outcome {
     const services = this.#services;
+    if (this.#isRefused) return fail(services.replyMemory.overloaded(this.#scope));
     const { out } = this.#writer;
     if (count === 0) out.text(BEGINNING);
     const isTruncated = this.#parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);

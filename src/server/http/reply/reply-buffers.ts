@@ -2,6 +2,7 @@
 // Replies of all clients share it, so it takes back only what it has handed out, and only once.
 
 import { assert } from "../../../base/lib/assert.ts";
+import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
 import { type Memory, memoryOf } from "../../../base/model/batches/layout.ts";
 
 /** Sizes double from this one on. Chunks end just beyond a power of two, so each size is an eighth more than one. */
@@ -33,7 +34,10 @@ export function takeBuffer(bytes: number): Memory {
     found.isSpare = false;
     return found;
   }
-  if (size > POOLED_BYTES_MAX) return memoryOf(new Uint8Array(bytes));
+  if (size > POOLED_BYTES_MAX) {
+    relieveMemory(bytes);
+    return memoryOf(new Uint8Array(bytes));
+  }
   const made = { ...memoryOf(new Uint8Array(size)), isSpare: false };
   pooled.set(made.bytes.buffer, made);
   return made;

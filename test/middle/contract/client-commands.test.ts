@@ -405,6 +405,10 @@ test("a command says what it has not done, and a dry run changes nothing", async
   expect(await run("ayder import t a.csv; ayder import t a.csv --text v")).toMatchObject(
     said("imported with other options", 64),
   );
+  const keyed = "ayder topics create k --cleanup compact && echo 1 | ayder produce k --key a";
+  expect(await run(`${keyed} && ayder topics create k --partitions 9`)).toMatchObject(
+    said("--force", 1),
+  );
   const same = "ayder topics create same --ttl 1d --setting max.message.bytes=9000";
   expect(await run(`${same} && ${same} && ayder topics create same --partitions 9`)).toMatchObject(
     quiet,

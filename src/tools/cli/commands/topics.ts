@@ -128,6 +128,7 @@ function create(topic: string, values: Values): Plan {
       const { partitions, differs = [] } = reply;
       const outcome = `The topic ${topic} has ${partitions} partition${partitions === 1 ? "" : "s"}`;
       const kept = differs.map((name) => KEPT[name] ?? `its ${name} stays: use ayder topics set`);
+      for (const warning of reply.warnings ?? []) session.output.complain(warning);
       if (kept.length > 0)
         throw new FatalError(
           "check_failed",
@@ -140,7 +141,7 @@ function create(topic: string, values: Values): Plan {
 
 /** What a setting in `differs` means for the option that has asked for it. */
 const KEPT: Readonly<Record<string, string>> = {
-  partitions: "--partitions is not applied: partitions can only be added",
+  partitions: "--partitions is not applied",
   partitioner: "--partitioner is not applied",
   "retention.ttl_ms": "--ttl is not applied: use ayder topics set",
   "retention.max_bytes": "--max-bytes is not applied: use ayder topics set",

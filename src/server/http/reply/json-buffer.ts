@@ -18,6 +18,8 @@ import { FULL_SHARE, reuseMemory, takeBuffer } from "./reply-buffers.ts";
 /** The most bytes of names, numbers and punctuation between two strings of a record. */
 const FRAME_BYTES = 256;
 const SLACK_BYTES = 16;
+/** Room for what follows a string with long escapes, such as a key or a lease, which would otherwise double its buffer. */
+const SEQUEL_BYTES = 16_384;
 
 /** From this length on, a call of native code is faster than a loop. */
 const NATIVE_BASE64_BYTES = 160;
@@ -166,7 +168,7 @@ export class JsonBuffer {
       const written = ESCAPES[byte] as ArrayLike<number>;
       if (written.length > 2 && !this.#hasRoom(ESCAPE_BYTES_MAX + 2 * (end - i)))
         // Growing step by step would copy a long string several times, and leave each copy as garbage.
-        this.reserve(ESCAPE_BYTES_MAX + escapedBytesMax(source, i, end));
+        this.reserve(SEQUEL_BYTES + escapedBytesMax(source, i, end));
       for (let j = 0; j < written.length; j++) this.byte(written[j] as number);
     }
   }

@@ -1,13 +1,13 @@
 // Builds the reply to a work queue's lease request: writes the records of the leased messages as JSON.
 
 import { limits } from "../../../base/config/mod.ts";
-import { type Result, succeed } from "../../../base/lib/result.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { QueueName } from "../../../engine/broker/mod.ts";
-import type { LeaseVisitor, ReplyReservation } from "../../serving/mod.ts";
+import { type LeaseVisitor, type ReplyReservation, SLIGHT_BYTES } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { bufferedReply } from "./buffered-reply.ts";
 import { type Encoding, RecordWriter } from "./record-writer.ts";
@@ -33,6 +33,8 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   /** The reservation for a large reply while it is built, and its bytes. */
   #held: ReplyReservation | undefined;
   #heldBytes = 0;
+  /** Whether the first message was left out for want of memory, so that the reply must fail. */
+  #isRefused = false;
 
   /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
   constructor(
@@ -64,6 +66,10 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     queue: QueueName,
   ): void {
     const writer = this.#writer;
+    // With its escapes, a large record can take six times its size. It must not be built only to be refused.
+    if (this.#count === 0 && cursor.valueEnd - cursor.valueStart > SLIGHT_BYTES)
+      this.#isRefused ||= !this.#services.replyMemory.hasRoom(this.#scope);
+    if (this.#isRefused) return;
     if (this.#count > 0) writer.comma();
     writer.partition = partition;
     writer.record(cursor);
@@ -77,6 +83,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   }
 
   hasRoom(): boolean {
+    if (this.#isRefused) return false;
     const [{ replyMemory }, { length }] = [this.#services, this.#writer.out];
     if (length <= limits.SMALL_REPLY_BYTES) return true;
     this.#held ??= replyMemory.hold(this.#scope, 0, () => undefined);
@@ -93,6 +100,10 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   finish(rateLeft?: number): Result<Uint8Array | Response, Refusal> {
     const { out } = this.#writer;
     this.drop();
+    if (this.#isRefused) {
+      out.end();
+      return fail(this.#services.replyMemory.overloaded(this.#scope));
+    }
     const rate = rateLeft === undefined ? "" : `,"rate_left":${rateLeft}`;
     out.text(`],"count":${this.#count}${rate}}\n`);
     const reply =

@@ -129,6 +129,10 @@ const checkSchedule = optionCheck<ScheduleSettings>("A schedule", {
 
 type KeyChange = { readonly op: "put" | "delete" } | { readonly op: "add"; readonly by: number };
 
+/** JSON writes `NaN` and `Infinity` as null, which the node takes for an absent field. It refuses their names. */
+const spelled = (number: number | undefined): number | string | undefined =>
+  typeof number === "number" && !Number.isFinite(number) ? `${number}` : number;
+
 /** A record in the JSON of a transaction or a batch. Its shape is always the same, which is faster than a spread. */
 export function wireRecord(
   value: Value,
@@ -140,16 +144,16 @@ export function wireRecord(
   return {
     value: typeof content === "string" ? content : undefined,
     value_b64: typeof content === "string" ? undefined : content && toBase64(content),
-    event_time_ms: eventTimeMs,
+    event_time_ms: spelled(eventTimeMs),
     header_list: headerList?.map((header) => ({
       ...memberOf("name", header.nameBytes ?? header.name),
       ...(header.value === null ? { value: null } : memberOf("value", header.value)),
     })),
     key: typeof name === "string" ? name : undefined,
     key_b64: typeof name === "object" ? toBase64(name) : undefined,
-    partition,
+    partition: spelled(partition),
     headers: refuseOpaque(headers),
-    delay_ms: typeof delayMs === "number" && delayMs > 0 ? Math.ceil(delayMs) : delayMs,
+    delay_ms: spelled(typeof delayMs === "number" && delayMs > 0 ? Math.ceil(delayMs) : delayMs),
   };
 }
 

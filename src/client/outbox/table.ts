@@ -110,8 +110,12 @@ function rowOf(topic: string, value: Value, options: OutboxOptions): SqlValues {
   ];
   // JSON leaves out the headers that are undefined, as it does for any record.
   const own = checkedHeaders(JSON.parse(JSON.stringify(refuseOpaque(headers ?? {}))));
+  for (const name of ["delay-ms", "not-before-ms"])
+    if (!/^(-?\d{1,16})?$/.test(own[name] ?? ""))
+      throw new TypeError(`The header ${name} must be a whole number of milliseconds`);
   if (delayMs === undefined) return [...row, JSON.stringify(own), null];
   if (delayMs > 1e15) throw new TypeError("delayMs must be at most 1e15");
+  if (own["not-before-ms"]) throw new TypeError("Give either delayMs or the header not-before-ms");
   delete own["not-before-ms"];
   const open = JSON.stringify({ ...own, "not-before-ms": "" }).slice(0, -2);
   return [...row, open, `${Math.ceil(delayMs)}`];

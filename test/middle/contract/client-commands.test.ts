@@ -409,6 +409,8 @@ test("a command says what it has not done, and a dry run changes nothing", async
   expect(await run(`${keyed} && ayder topics create k --partitions 9`)).toMatchObject(
     said("--force", 1),
   );
+  expect((await run("ayder topics set k --partitions 9")).code).not.toBe(0);
+  expect((await run("ayder topics set k --partitions 9 --force")).code).toBe(0);
   const same = "ayder topics create same --ttl 1d --setting max.message.bytes=9000";
   expect(await run(`${same} && ${same} && ayder topics create same --partitions 9`)).toMatchObject(
     quiet,

@@ -148,6 +148,8 @@ describe("produce", () => {
       { partition: 200 },
       {},
       { delayMs: -1 },
+      { delayMs: Number.NaN },
+      { eventTimeMs: Number.NaN },
       { idempotencyKey: "k".repeat(300) },
       {},
     ];
@@ -156,7 +158,7 @@ describe("produce", () => {
     );
     expect(
       results.map((it) => (it.status === "fulfilled" ? it.value.offset : it.reason.code)),
-    ).toEqual([0, "partition_not_found", 1, "invalid_parameter", "invalid_parameter", 2]);
+    ).toEqual([0, "partition_not_found", 1, ...Array(4).fill("invalid_parameter"), 2]);
   });
 
   test("a caller's idempotency key holds across clients", async () => {

@@ -73,6 +73,11 @@ export const CLIENT_COMMANDS = {
         value: "NAME=VALUE",
         repeats: "list",
       },
+      force: {
+        summary:
+          "Add partitions although the topic is compacted, or has a work queue that is ordered by key.",
+        actions: ["set"],
+      },
       partitioner: {
         summary: "The hash of keys, xxhash32, murmur2 or crc32. It cannot change.",
         actions: ["create", "set"],

@@ -173,7 +173,7 @@ function set(topic: string, path: string, values: Values): Plan {
   const growth = {
     act: `add partitions to the topic ${topic}, whose other changes are made,`,
     method: "POST",
-    path: "/broker/topics?existing=1",
+    path: `/broker/topics?existing=1${values.force ? "&force=1" : ""}`,
     body: { name: topic, partitions },
   } as const;
   return {

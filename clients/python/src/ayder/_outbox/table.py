@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Generic, TypedDict, TypeVar
@@ -88,11 +89,15 @@ class _Table(Generic[R]):
         if "traceparent" not in headers and (trace := self._client._tracing.headers()):
             headers.pop("tracestate", None)
             headers |= trace
+        for name in "delay-ms", "not-before-ms":
+            if not re.fullmatch(r"(-?[0-9]{1,16})?", headers.get(name, "")):
+                raise ValueError(f"The header {name} must be a whole number of milliseconds")
         if delay is None:
             return [*row, dumps(headers).decode(), None]
         if delay > 1e15:
             raise ValueError("The delay must be at most 1e12 seconds")
-        headers.pop("not-before-ms", None)
+        if headers.pop("not-before-ms", None):
+            raise ValueError("Give either delay or the header not-before-ms")
         return [*row, dumps(headers | {"not-before-ms": ""}).decode()[:-2], str(delay)]
 
 

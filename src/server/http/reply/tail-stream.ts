@@ -18,6 +18,7 @@ import {
   readerClassOf,
   readGate,
   recordsGate,
+  SLIGHT_BYTES,
   WaitingLine,
 } from "../../serving/mod.ts";
 import { CLOSED_MARK, END_MARK, originOf } from "../event-ids.ts";
@@ -392,6 +393,9 @@ export class TailSource implements StreamSource {
       maxBytes: Math.ceil(most.maxBytes / shares),
     }));
     const take = ({ batches }: PinnedSet): Uint8Array | undefined => {
+      // Other replies may have taken the room during the read, and escapes can make a large record six times as large.
+      if (batches.some(hasLargeSlice) && !this.#services.replyMemory.hasRoom(this.#request.scope))
+        return undefined;
       const chunk = new TailChunk(this.#request, this.#offsets, TAIL_PIECE_BYTES, this.#origin);
       this.#turn = ((parts[0] ?? 0) + 1) % this.#offsets.length;
       try {
@@ -428,3 +432,8 @@ export class TailSource implements StreamSource {
     return waiting.length > 0 ? waiting : readable;
   }
 }
+
+const hasLargeSlice = (batch: PinnedSet["batches"][number]): boolean =>
+  batch !== undefined &&
+  !(batch instanceof Error) &&
+  batch.slices.some(({ start, end }) => end - start > SLIGHT_BYTES);

@@ -292,7 +292,6 @@ export const ConsumeTopicReply = v.strictObject({
 /** Reply to the creation of a topic. */
 export const CreateTopicReply = v.strictObject({
   ok: yes,
-  warnings,
   topic: v.string(),
   partitions: count,
   differs: v.optional(

@@ -17,7 +17,14 @@ export interface Difference {
   readonly edited?: string;
 }
 
-export const DIFFERENCES: readonly Difference[] = [];
+export const DIFFERENCES: readonly Difference[] = [
+  {
+    file: "test/middle/contract/client-commands.test.ts",
+    test: "a command says what it has not done, and a dry run changes nothing",
+    lines: ["`ayder topics create` exits with 1"],
+    edits: [['said("--ttl is not applied")', '{ ...said("--ttl is not applied"), code: 1 }']],
+  },
+];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */
 export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {};

@@ -58,6 +58,7 @@ const FORMAT_LIMITS = [
   "engine/topics/names.ts: GROUP_NAME_BYTES_MAX",
   "engine/topics/settings.ts: EXPIRY_MS_MAX",
   "engine/topics/settings.ts: VALUE_CHARS_MAX",
+  "engine/topics/state.ts: YOUNG_KEY_MS",
 ];
 
 const IMPORT = /\b(?:from|import)\s*\(?\s*"(\.[^"]+)"/g;

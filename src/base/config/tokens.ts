@@ -95,7 +95,7 @@ const namesScope = ({ words }: Written): boolean => /^\D/.test(words[1] ?? "");
 
 /** What a template or a script leaves in place of a secret, and words that are meant to turn tokens off. */
 const PLACEHOLDER =
-  /^(\$[A-Z_]+\d?|\$\{\w+\}?|\$\(.+\)|\{\{.+\}\}|<[\w-]+>|undefined|null|[Nn]one|[Tt]rue|[Ff]alse|off)$/;
+  /^(\$[A-Z_][A-Z0-9_]*|\$[a-z_]+|%[A-Z_][A-Z0-9_]*%|\$\{\w+\}?|\$\(.+\)|\{\{.+\}\}|<[\w-]+>|undefined|null|[Nn]one|[Tt]rue|[Ff]alse|off)$/;
 
 /** Finds the words of a valid list that are evidently not meant as tokens. No problem contains a token. */
 export function tokenProblems(text: string): readonly ConfigProblem[] {

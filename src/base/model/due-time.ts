@@ -13,6 +13,7 @@ const DELAY = encodeText(DELAY_HEADER);
 const NOT_BEFORE = encodeText(NOT_BEFORE_HEADER);
 /** More than any safe integer has, and enough for a message. */
 const DIGITS_READ = 40;
+const NEVER_MS = 1e14;
 
 /** The due time by one header, or why it cannot be read. An empty one counts as absent, and a negative one is over. */
 function dueBy(name: string, value: Uint8Array | undefined, appendedMs: number): number | Refusal {
@@ -64,5 +65,8 @@ export const withDueTime = (headers: readonly Header[], appendedMs: number): rea
   headers.map((header) => {
     if (decodeLatin1(header.name) !== DELAY_HEADER) return header;
     const due = dueBy(DELAY_HEADER, header.value ?? undefined, appendedMs);
-    return typeof due === "number" && due > 0 ? textHeader([NOT_BEFORE_HEADER, `${due}`]) : header;
+    if (typeof due !== "number" || due <= 0) return header;
+    // A time thousands of years ahead would look like microseconds.
+    const atMs = due >= NEVER_MS ? Number.MAX_SAFE_INTEGER : due;
+    return textHeader([NOT_BEFORE_HEADER, `${atMs}`]);
   });

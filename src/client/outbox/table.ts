@@ -97,6 +97,9 @@ export class Outbox {
   }
 }
 
+/** Delays that the node surely reads. A time in seconds is none. */
+const DELAY_FORMS = { "delay-ms": /^(-?\d{1,15})?$/, "not-before-ms": /^(-?\d{1,7}|\d{13})?$/ };
+
 /** The values of `INSERT`. They are checked here, because a failed statement would abort the application's transaction. */
 function rowOf(topic: string, value: Value, options: OutboxOptions): SqlValues {
   const { key, headers, delayMs } = options;
@@ -110,11 +113,11 @@ function rowOf(topic: string, value: Value, options: OutboxOptions): SqlValues {
   ];
   // JSON leaves out the headers that are undefined, as it does for any record.
   const own = checkedHeaders(JSON.parse(JSON.stringify(refuseOpaque(headers ?? {}))));
-  for (const name of ["delay-ms", "not-before-ms"])
-    if (!/^(-?\d{1,16})?$/.test(own[name] ?? ""))
+  for (const [name, form] of Object.entries(DELAY_FORMS))
+    if (!form.test(own[name] ?? ""))
       throw new TypeError(`The header ${name} must be a whole number of milliseconds`);
   if (delayMs === undefined) return [...row, JSON.stringify(own), null];
-  if (delayMs > 1e15) throw new TypeError("delayMs must be at most 1e15");
+  if (delayMs > 1e14) throw new TypeError("delayMs must be at most 1e14");
   if (own["not-before-ms"]) throw new TypeError("Give either delayMs or the header not-before-ms");
   delete own["not-before-ms"];
   const open = JSON.stringify({ ...own, "not-before-ms": "" }).slice(0, -2);

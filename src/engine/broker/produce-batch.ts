@@ -162,7 +162,9 @@ export class BatchProducer {
     const refusalOf = (record: BatchRecord): Refusal | undefined => {
       const known = producer.earlier(fill(request, record));
       if (known !== undefined)
-        return producer.duplicateOf(known, request) === DUPLICATE.differs ? REUSED : undefined;
+        return producer.duplicateOf(known, request) === DUPLICATE.differs
+          ? { ...REUSED, fields: { partition: known.partition, offset: known.firstOffset } }
+          : undefined;
       if (record.idempotencyKey !== undefined) {
         const others = byKey.getOrInsert(record.idempotencyKey.toHex(), []);
         const first = others.find((one) => mayShare(one, record));

@@ -69,6 +69,22 @@ function atMemoryGate(services: RouteServices, doc: RouteDoc, handler: Handler):
   return (call) => asStep(services, call, () => handler(call));
 }
 
+const LINEARIZABLE = /[?&]consistency=linearizable(?:&|$)/i;
+
+/** Lets a read without a parameter `consistency` of its own first catch up with the leader, if it asks for that. */
+function caughtUp(services: RouteServices, doc: RouteDoc, handler: Handler): Handler {
+  if (doc.access === "open" || isChange(doc) || "consistency" in (doc.query?.entries ?? {}))
+    return handler;
+  return (call) =>
+    LINEARIZABLE.test(call.request.url)
+      ? services.broker
+          .readBarrier(services.config.writeTimeoutMs)
+          .then((done) => (done.ok ? handler(call) : done))
+      : handler(call);
+}
+
+const isChange = ({ method, access }: RouteDoc): boolean => method !== "GET" && access !== "read";
+
 const noGate = (): undefined => undefined;
 
 /**
@@ -78,11 +94,10 @@ const noGate = (): undefined => undefined;
 export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): Route {
   const isChecked = doc.access !== "open" && doc.isLenient !== true;
   const checkUrl = isChecked ? urlCheckOf(doc, !isExacting(doc)) : undefined;
-  const isChange = doc.method !== "GET" && doc.access !== "read";
   const handler: Handler =
     isExacting(doc) && doc.body === undefined
       ? (call) => withoutBody(services, call, own)
-      : atMemoryGate(services, doc, own);
+      : caughtUp(services, doc, atMemoryGate(services, doc, own));
   const stats = services.stats.route(doc.method, doc.path);
   const name = `${doc.method} ${doc.path}`;
   const isGated = isWrite(doc);
@@ -102,7 +117,7 @@ export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): R
       accessRefusal(doc, grant, params, isCounted) ??
       gate() ??
       checkUrl?.(request.url) ??
-      (isChange ? conditionRefusal(request.headers) : undefined);
+      (isChange(doc) ? conditionRefusal(request.headers) : undefined);
     return refusal === undefined ? succeed(grant) : fail(refusal);
   };
   const finish = (outcome: Outcome, request: Request, startedNs: number): Response => {

@@ -3,6 +3,7 @@
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../base/config/mod.ts";
 import { otherUnitRule } from "../../base/lib/text/time-number.ts";
+import type { Refusal } from "../../base/model/errors.ts";
 import {
   type CopiedRecord,
   HEADER_LIST_RULE,
@@ -11,6 +12,7 @@ import {
   plainOf,
   textHeader,
 } from "../../base/model/header-list.ts";
+import { invalidParameter } from "../../base/model/invalid-parameter.ts";
 import type { PlainRecord } from "../../base/model/produce.ts";
 import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../base/model/queue.ts";
 import { TRACE_HEADERS } from "../../base/model/trace-headers.ts";
@@ -105,6 +107,18 @@ export function recordHeadersOf(
     else pairs.push([isNamed ? name.slice(HEADER_PREFIX.length) : name, headerText(value)]);
   });
   return pairs;
+}
+
+/** Refuses a delay among the headers of the request itself, which would not be stored. */
+export function strayDelayRefusal(headers: Headers): Refusal | undefined {
+  const name = [DELAY_HEADER, NOT_BEFORE_HEADER].find((one) => headers.get(one));
+  return name
+    ? invalidParameter(
+        name,
+        headers.get(name),
+        `is stored only as the header ${HEADER_PREFIX}${name}`,
+      )
+    : undefined;
 }
 
 /** The record headers that store a delay. */

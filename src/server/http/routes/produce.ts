@@ -23,7 +23,7 @@ import { type Lines, mayDecode, splitLines } from "../body/ndjson.ts";
 import { cleanLines } from "../body/saved-lines.ts";
 import { failed } from "../failures.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
-import { delayHeadersOf, recordHeadersOf } from "../record-headers.ts";
+import { delayHeadersOf, recordHeadersOf, strayDelayRefusal } from "../record-headers.ts";
 import { batchReply, singleReply } from "../reply/replies.ts";
 import type { Params, Route, RouteDoc } from "../route.ts";
 import { ProduceBatchReply, ProduceReply } from "../schemas/replies.ts";
@@ -124,6 +124,8 @@ class ProduceHandler implements WriteHandler {
     const hasOthers = hasOtherHeaders(request.headers);
     const invalid = readProduceQuery(request.url, query, this.#isBatch);
     if (invalid !== undefined) return invalid;
+    const stray = hasOthers ? strayDelayRefusal(request.headers) : undefined;
+    if (stray !== undefined) return stray;
     const topic = broker.topic(topicName);
     const hasKeyHeader =
       hasOthers && query.idempotencyKey === undefined && request.headers.has("idempotency-key");

@@ -33,8 +33,8 @@ export function urlCheckOf(
     (ofAllRoutes.has(name) ||
       fields.includes(name) ||
       (name.length >= NEAR_CHARS_MIN && nearOf(name, known) !== undefined));
-  // `strict=1` asks for this very check.
-  const accepted = [...known, "strict"];
+  // `strict=1` asks for this very check. `guarded` heeds `consistency` for the reads that do not.
+  const accepted = [...known, "strict", ...(isRead ? ["consistency"] : [])];
   const doubtful = new RegExp(`[?&](?!(?:${accepted.join("|")})(?:[=&]|$))`);
   return (url) => {
     if (!doubtful.test(url)) return undefined;
@@ -45,7 +45,7 @@ export function urlCheckOf(
       // Libraries mark their own parameters with an underscore.
       if (name.startsWith("_") || (isRead && !isMeant(name, value))) continue;
       const rule = fields.includes(name) ? "belongs in the body" : unknownRule(name, known);
-      return invalidParameter(name, value, rule);
+      return invalidParameter(name, name === "access_token" ? "(not shown)" : value, rule);
     }
     return undefined;
   };

@@ -1,6 +1,6 @@
 // A condition, a parameter, a record of a batch or a delay that the node cannot honour is refused, and never passed over.
 
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import { encodeHeaders, putRecord, recordSize } from "../../../../src/base/model/record.ts";
 import { ContractClient, freshName } from "../../../suites/http/client.ts";
 import { waitUntil } from "../../../support/process/node.ts";
@@ -46,6 +46,16 @@ test("a read ignores a cache buster, an empty parameter and one that no route kn
   expect([json.count, json.warnings]).toEqual([0, undefined]);
   expect((await client.get("/health?key=probe")).status).toBe(200);
   await refusal(client.post("/broker/sql?since=1s", "select 1"));
+});
+
+test("every read takes consistency, and a refusal shows no token", async () => {
+  using barrier = spyOn(server.broker, "readBarrier");
+
+  expect((await client.get("/broker/topics?consistency=local")).status).toBe(200);
+  expect(barrier).not.toHaveBeenCalled();
+  expect((await client.get("/broker/topics?consistency=linearizable")).status).toBe(200);
+  expect(barrier).toHaveBeenCalledTimes(1);
+  expect((await refusal(client.get("/kv/n/k?access_token=hush"))).message).not.toContain("hush");
 });
 
 test.each(["if-match", "if-none-match"])("a change with %s changes nothing", async (name) => {
@@ -107,7 +117,8 @@ test("a whole batch takes repeats, and a lone record keeps its error", async () 
 
   expect((await batch(topic, [record, record])).json.results[1].duplicate).toBe(true);
   expect((await batch(topic, [record])).json.results[0].duplicate).toBe(true);
-  await refusal(batch(topic, [{ ...record, value: "w" }]), "idempotency_key_reused");
+  const reused = await refusal(batch(topic, [{ ...record, value: "w" }]), "idempotency_key_reused");
+  expect(reused).toMatchObject({ partition: 0, offset: 0 });
   await refusal(batch(topic, [record], { "ayder-results": "all" }));
 });
 
@@ -156,6 +167,7 @@ test.each(UNREADABLE)("HTTP refuses the header %s: %s", async (name, value) => {
 
   for (const reply of [
     write(topic, "", options),
+    write(topic, "", { headers }),
     client.post(`/broker/topics/${topic}/ingest`, "v", options),
     client.post("/broker/txn", { produce: [{ topic, value: "v", headers }] }),
     client.call("PUT", `/broker/topics/${topic}/schedules/s`, { body: { every_ms: 1e9, headers } }),

@@ -100,6 +100,8 @@ test.each([
   [`${SECRET}@100,200`, 2],
   ["dev@100,200", 2],
   ["$ALICE_TOKEN", 1],
+  ["$K8S_TOKEN", 1],
+  ["%TOKEN%", 1],
   [`\${ALICE_TOKEN_OF_THE_SHOP}@read`, 1],
   ["<alice-token>", 1],
   [`${SECRET},undefined@read`, 2],

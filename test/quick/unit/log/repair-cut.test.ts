@@ -238,8 +238,12 @@ test("inspect shows the term and the index of the last entry", () => {
 
 test.each([
   ["a=1 delay-ms=50 b=2", "a=1 not-before-ms=1050 b=2"],
-  ["not-before-ms=7 delay-ms=50 delay-ms=9", "not-before-ms=7 not-before-ms=1050 not-before-ms=1009"],
+  [
+    "not-before-ms=7 delay-ms=50 delay-ms=9",
+    "not-before-ms=7 not-before-ms=1050 not-before-ms=1009",
+  ],
   ["delay-ms=9007199254740991", "not-before-ms=9007199254740991"],
+  ["delay-ms=1000000000000000", "not-before-ms=9007199254740991"],
   ["delay-ms=soon not-before-ms=7", "delay-ms=soon not-before-ms=7"],
 ])("a record with %s is loaded again with %s", (before, after) => {
   const headersOf = (text) => text.split(" ").map((pair) => textHeader(pair.split("=")));

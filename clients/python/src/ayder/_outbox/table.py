@@ -43,6 +43,8 @@ CREATE = """DO $$ BEGIN
       || '7' || substr(gen_random_uuid()::text, 16))::uuid,
     topic text NOT NULL, key text, headers text NOT NULL, value text NOT NULL);
 END $$"""
+# Delays that the node surely reads. A time in seconds is none.
+DELAY_FORMS = {"delay-ms": "(-?[0-9]{1,15})?", "not-before-ms": "(-?[0-9]{1,7}|[0-9]{13})?"}
 # With a delay, the headers end inside the string of `not-before-ms`.
 # Parameters are texts, which all drivers send alike.
 INSERT = """INSERT INTO ayder_outbox (topic, key, value, headers) VALUES (%s, %s, %s, %s::text ||
@@ -89,13 +91,13 @@ class _Table(Generic[R]):
         if "traceparent" not in headers and (trace := self._client._tracing.headers()):
             headers.pop("tracestate", None)
             headers |= trace
-        for name in "delay-ms", "not-before-ms":
-            if not re.fullmatch(r"(-?[0-9]{1,16})?", headers.get(name, "")):
+        for name, form in DELAY_FORMS.items():
+            if not re.fullmatch(form, headers.get(name, "")):
                 raise ValueError(f"The header {name} must be a whole number of milliseconds")
         if delay is None:
             return [*row, dumps(headers).decode(), None]
-        if delay > 1e15:
-            raise ValueError("The delay must be at most 1e12 seconds")
+        if delay > 1e14:
+            raise ValueError("The delay must be at most 1e11 seconds")
         if headers.pop("not-before-ms", None):
             raise ValueError("Give either delay or the header not-before-ms")
         return [*row, dumps(headers | {"not-before-ms": ""}).decode()[:-2], str(delay)]

@@ -83,7 +83,7 @@ describe.if(hasTools("chromium"))("Swagger UI, in Chromium", () => {
       await page.keyboard.press("Enter");
       await page.getByText("Authorized", { exact: true }).waitFor();
 
-      await page.getByRole("button", { name: "Close" }).last().click();
+      await page.getByRole("button", { name: "Close", exact: true }).last().click();
       const ids = await page.evaluate<string[]>(
         "[...document.querySelectorAll('.opblock')].map(({ id }) => id.split('-').at(-1))",
       );

@@ -545,7 +545,7 @@ describe("the log", () => {
     await send(secretOf("a"), "POST", "/broker/topics/a.t/produce", {});
     await send(secretOf("nobody"), "POST", "/broker/topics/a.t/produce", {});
     await send("dev", "DELETE", "/broker/topics/a.t");
-    await (await send(secretOf("root"), "GET", "/admin/backup?dry_run=1")).bytes();
+    await (await send(secretOf("root"), "GET", "/admin/backup")).bytes();
     // A follower passes on a DeleteTopics of version 0 for `a.t`, which is created first.
     await send(secretOf("root"), "POST", "/broker/topics/a.t/produce", {});
     const { rights } = node.serving.authority.ofUser("a")!;

@@ -420,10 +420,12 @@ export class Clients {
       what: `create ${name} ${partitions}`,
       isRepeatable: true,
       ask: (node) => node.broker?.createTopic(request),
-      judge: ({ topicId }) => {
+      judge: ({ topicId, partitions: got, warning }) => {
         const topic = this.#world.ledger.topics.get(topicId);
+        // A topic with a queue that is ordered by key, or a compacted one, says that it does not grow.
+        const promised = warning === undefined ? partitions : got;
         claim(
-          topic?.name === name && topic.partitions.length >= partitions,
+          topic?.name === name && topic.partitions.length >= promised,
           `Topic ${topicId} is said to be ${name} with ${partitions} partitions`,
         );
       },

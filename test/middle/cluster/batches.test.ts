@@ -7,7 +7,9 @@ import { send } from "../../support/process/cluster-client.ts";
 setDefaultTimeout(300_000);
 
 const records = Array.from({ length: 1000 }, (_, i) =>
-  i % 100 === 7 ? { value: 7, idempotency_key: "seven" } : { value: i, ...(i % 3 > 0 && { key: `k${i}` }) },
+  i % 100 === 7
+    ? { value: 7, idempotency_key: "seven" }
+    : { value: i, ...(i % 3 > 0 && { key: `k${i}` }) },
 );
 
 async function write(node: ClusterNode): Promise<unknown[]> {

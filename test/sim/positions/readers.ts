@@ -54,7 +54,8 @@ abstract class Source {
     if (this.#body !== undefined) return;
     const headers = { accept: "text/event-stream", ...(this.id && { "last-event-id": this.id }) };
     const reply = this.#site.open({ ...this.request(), headers });
-    if (reply.status === 204) return void ok(this.hasEnded(), `A reader is stopped before the end, at ${this.id}`);
+    if (reply.status === 204)
+      return void ok(this.hasEnded(), `A reader is stopped before the end, at ${this.id}`);
     ok([200, 410].includes(reply.status), `A reader gets ${reply.status}`);
     if (reply.ok) this.#read(reply.body.getReader()).catch(this.#site.loop.fail);
     else {

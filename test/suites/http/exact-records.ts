@@ -13,7 +13,13 @@ export function exactRecordTests(client: () => ContractClient): void {
   const produce = (topic: string, query: string, body = "") =>
     client().post(`/broker/topics/${topic}/produce?${query}`, body);
   const batch = async (topic: string, records: readonly object[]) =>
-    (await client().post(`/broker/topics/${topic}/produce-batch`, { records }, { headers: { "ayder-results": "each" } })).json.results;
+    (
+      await client().post(
+        `/broker/topics/${topic}/produce-batch`,
+        { records },
+        { headers: { "ayder-results": "each" } },
+      )
+    ).json.results;
   const stored = async (topic: string, query = "") => {
     const { json } = await client().get(`/broker/consume/${topic}/g/0?offset=0${query}`);
     return json.messages.map(

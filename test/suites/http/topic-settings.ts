@@ -89,7 +89,11 @@ export function topicSettingTests(client: () => ContractClient): void {
         error,
       );
       const records = [record, { key: "k", value: "v" }];
-      const { json } = await client().post(`/broker/topics/${topic}/produce-batch`, { records }, { headers: { "ayder-results": "each" } });
+      const { json } = await client().post(
+        `/broker/topics/${topic}/produce-batch`,
+        { records },
+        { headers: { "ayder-results": "each" } },
+      );
 
       expect(json.results).toMatchObject([{ error }, { offset: 0 }]);
     });

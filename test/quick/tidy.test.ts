@@ -52,7 +52,6 @@ const FORMAT_LIMITS = [
   "engine/log/state/state-file.ts: SYNC_BYTES",
   "engine/raft/message-codec.ts: ID_BYTES_MAX",
   "engine/raft/messages.ts: RUNS_MAX",
-  "engine/replica/membership/members.ts: MEMBERS_MAX",
   "engine/replica/peer-repair/file-transfer.ts: PIECE_BYTES",
   "engine/replica/replica.ts: READS_PER_MS",
   "engine/topics/names.ts: GROUP_NAME_BYTES_MAX",

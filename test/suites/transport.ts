@@ -251,6 +251,43 @@ export function transportSuite(name: string, make: () => Promise<TransportWorld>
       expect(one.transport.link("other").isDenied).toBe(false);
     });
 
+    test("a member by a newer membership knocks, and connects once it is a peer", async () => {
+      const one = listen("one", "aa");
+      const other = listen("other", "aa");
+      const standing = { lastIndex: 5, epoch: 4, address: "[::1]:7000" };
+      one.transport.introduce(helloOf("one", "aa"), () => standing);
+      other.transport.introduce(helloOf("other", "aa"), () => ({ epoch: 3 }));
+      one.transport.setPeers(addresses("other"));
+      await world.until(() => {
+        send(one, "other", "urgent", "too early");
+        return other.deliveries.length > 1;
+      });
+
+      for (const delivery of other.deliveries)
+        expect(delivery).toMatchObject({ kind: "knocked", from: { nodeId: "one", ...standing } });
+      expect(one.transport.link("other").isDenied).toBe(false);
+      other.transport.setPeers(addresses("one"));
+      await world.until(() => isLinked(one, other));
+    });
+
+    test.each([
+      ["the same membership", "aa", "aa", { epoch: 3, address: "one:7000" }],
+      ["a newer membership that does not list it", "aa", "aa", { epoch: 4 }],
+      ["a release that names no membership", "aa", "aa", {}],
+      ["another cluster", "bb", "aa", { epoch: 4, address: "one:7000" }],
+      ["no cluster", "", "aa", { epoch: 4, address: "one:7000" }],
+      ["a listener without a cluster", "", "", { epoch: 4, address: "one:7000" }],
+    ])("an unknown node with %s is refused", async (_, oneCluster, otherCluster, standing) => {
+      const one = listen("one", oneCluster);
+      const other = listen("other", otherCluster);
+      one.transport.introduce(helloOf("one", oneCluster), () => standing);
+      other.transport.introduce(helloOf("other", otherCluster), () => ({ epoch: 3 }));
+      one.transport.setPeers(addresses("other"));
+      await world.until(() => one.transport.link("other").isDenied);
+
+      expect(other.deliveries).toEqual([]);
+    });
+
     test("setPeers() closes the connections to removed peers", async () => {
       const [one, other] = await pair();
       send(one, "other", "bulk", "before");

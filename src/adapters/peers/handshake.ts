@@ -1,7 +1,7 @@
 // The handshake on a peer connection: two state machines without sockets or clocks.
 //
 //   dialler                                listener
-//   hello(me, you, nonce)      ──►         a known node, of the same cluster, with a common version?
+//   hello(me, you, nonce)      ──►         a peer or a newcomer, of the same cluster, with a common version?
 //   is it who I dialled?       ◄──         hello(me, you, nonce)
 //   proof(secret, both hellos) ──►         right?
 //   right?                     ◄──         accept(proof(secret, both hellos))
@@ -56,8 +56,8 @@ export interface HandshakeInput {
   readonly key: ClusterKey | undefined;
   /** The names in the peer's TLS certificate; undefined without TLS. */
   readonly names: readonly string[] | undefined;
-  /** Checks a peer's node id. On the connecting node: whether it is the node that was dialled. On the accepting node: whether it is a known peer. */
-  readonly isExpected: (nodeId: string) => boolean;
+  /** On the connecting node: whether the other is the node that was dialled. On the accepting node: whether it is a peer or a newcomer. */
+  readonly isExpected: (other: PeerHello) => boolean;
 }
 
 /** What a node must do after it has received a handshake message from a peer. */
@@ -196,7 +196,7 @@ function objectionTo(
   const { minimum, maximum } = input.versions;
   if (Math.min(maximum, hello.versions.maximum) < Math.max(minimum, hello.versions.minimum))
     return "other_version";
-  if (!input.isExpected(hello.nodeId)) return whenUnexpected;
+  if (!input.isExpected(hello)) return whenUnexpected;
   if (isTooOld(hello)) return "other_version";
   if (input.names !== undefined && !input.names.includes(hello.nodeId)) return "wrong_certificate";
   // A node without a cluster may connect to every node of its configured list: that is how clusters are formed and joined.
@@ -238,6 +238,8 @@ const plain = ({
   isRenewal,
   version,
   httpCertificate,
+  epoch,
+  address,
 }: Hello): PeerHello => ({
   nodeId,
   clusterId,
@@ -248,4 +250,6 @@ const plain = ({
   isRenewal,
   version,
   ...(httpCertificate !== undefined && { httpCertificate }),
+  ...(epoch !== undefined && { epoch }),
+  ...(address !== undefined && { address }),
 });

@@ -26,6 +26,8 @@ const ID = /^[0-9A-Za-z-]{0,64}$/;
 const LEVEL = /^\d{1,6}$/;
 const INDEX = /^\d{0,15}$/;
 const VERSION = /^[\x21-\x7e]{0,40}$/;
+const EPOCH = /^\d{1,15}$/;
+const ADDRESS = /^[\x21-\x7e]{1,300}$/;
 const FINGERPRINT = /^[0-9A-F:]{95}$/;
 // A peer's HTTP URL becomes part of an HTTP response header, so it must contain no line ends and no spaces.
 const URL = /^(https?:\/\/[\x21-\x7e]{1,500})?$/;
@@ -74,7 +76,9 @@ export function encodeWord(word: Word): Uint8Array {
         String(hello.lastIndex ?? ""),
         hello.version ?? "",
         hello.isRenewal === true ? "1" : "",
-        ...(hello.httpCertificate === undefined ? [] : [hello.httpCertificate]),
+        hello.httpCertificate ?? "",
+        String(hello.epoch ?? ""),
+        hello.address ?? "",
       ])
         putText(body, text);
       break;
@@ -160,6 +164,7 @@ function decodeHello(body: Uint8Array): Word | undefined {
   const texts = textsOf(body, textsAt);
   const [nodeId = "", to = "", clusterId = "", incarnation = "", httpUrl = ""] = texts;
   const [level = "0", lastIndex = "", version = "", renewal, httpCertificate = ""] = texts.slice(5);
+  const [epoch = "", address = ""] = texts.slice(10);
   const isWellFormed =
     texts.length >= 5 &&
     NODE_ID.test(nodeId) &&
@@ -185,6 +190,8 @@ function decodeHello(body: Uint8Array): Word | undefined {
       version: version === "" ? undefined : version,
       ...(renewal === "1" && { isRenewal: true }),
       ...(FINGERPRINT.test(httpCertificate) && { httpCertificate }),
+      ...(EPOCH.test(epoch) && { epoch: Number(epoch) }),
+      ...(ADDRESS.test(address) && { address }),
       versions,
       nonce,
     },

@@ -5,7 +5,7 @@ import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import type { Socket, TCPSocketListener } from "bun";
 import { FatalError } from "../../base/lib/fatal.ts";
-import type { PeerAddress, PeerHello } from "../../engine/replica/mod.ts";
+import { isNewcomer, type PeerAddress, type PeerHello } from "../../engine/replica/mod.ts";
 import { DiallerHandshake, type HandshakeInput, ListenerHandshake, VERSIONS } from "./handshake.ts";
 import { NONCE_BYTES } from "./hello.ts";
 import { ClusterKey } from "./keys.ts";
@@ -134,7 +134,11 @@ export class Sockets {
       link.end({ reason: "let_go" });
       return;
     }
-    const input = this.#handshakeInput(me, names, this.#owner.isPeer);
+    const input = this.#handshakeInput(
+      me,
+      names,
+      (other) => this.#owner.isPeer(other.nodeId) || isNewcomer(me, other),
+    );
     link.greet(new ListenerHandshake(input), undefined);
   }
 
@@ -181,7 +185,7 @@ export class Sockets {
       return;
     }
     const hello = { ...me, isRenewal: this.#owner.isConnected(target) };
-    const input = this.#handshakeInput(hello, names, (nodeId) => nodeId === target);
+    const input = this.#handshakeInput(hello, names, ({ nodeId }) => nodeId === target);
     const handshake = new DiallerHandshake(input, target);
     link.greet(handshake, handshake.start());
   }
@@ -189,7 +193,7 @@ export class Sockets {
   #handshakeInput(
     me: PeerHello,
     names: readonly string[] | undefined,
-    isExpected: (nodeId: string) => boolean,
+    isExpected: HandshakeInput["isExpected"],
   ): HandshakeInput {
     const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
     return { me, versions: VERSIONS, nonce, key: this.#key, names, isExpected };

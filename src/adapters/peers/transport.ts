@@ -11,6 +11,7 @@ import type {
   PeerAddress,
   PeerHello,
   PeerLink,
+  Standing,
   Transport,
 } from "../../engine/replica/mod.ts";
 import { REFUSAL_REASONS, type RefusalReason } from "./handshake.ts";
@@ -50,6 +51,8 @@ const ONE_WAY_BEATS_MAX = 5;
 /** Limit of received bytes that wait for `poll`. Above this, nothing more is read from peers until `poll` is called. */
 const INBOX_BYTES_MAX = 16_777_216;
 
+const NO_STANDING = (): Standing => ({ lastIndex: 0 });
+
 /** Settings of the TCP transport between the nodes of a cluster. */
 export interface ClusterTransportOptions extends SocketsOptions {
   readonly logger: Logger;
@@ -80,7 +83,7 @@ export class ClusterTransport implements Transport {
   readonly #refusals: Record<RefusalReason, number>;
   #hello: PeerHello | undefined;
   #httpCertificate: string | undefined;
-  #lastIndex: () => number = () => 0;
+  #standing: () => Standing = NO_STANDING;
   #inbox: Delivery[] = [];
   #inboxBytes = 0;
   #isWakeOwed = false;
@@ -106,7 +109,7 @@ export class ClusterTransport implements Transport {
       me: () =>
         this.#hello && {
           ...this.#hello,
-          lastIndex: this.#lastIndex(),
+          ...this.#standing(),
           httpCertificate: this.#httpCertificate,
         },
       isPeer: (nodeId) => this.#peers.has(nodeId),
@@ -127,8 +130,8 @@ export class ClusterTransport implements Transport {
     return { peers, refusals: { ...this.#refusals } };
   }
 
-  introduce(hello: PeerHello, lastIndex = (): number => 0): void {
-    this.#lastIndex = lastIndex;
+  introduce(hello: PeerHello, standing: () => Standing = NO_STANDING): void {
+    this.#standing = standing;
     const before = this.#hello;
     const isSame =
       before?.nodeId === hello.nodeId &&
@@ -315,6 +318,7 @@ export class ClusterTransport implements Transport {
     const hello = link.peer;
     const peer = this.#peers.get(hello?.nodeId ?? "");
     if (hello === undefined || peer === undefined) {
+      if (hello !== undefined) this.#announce({ kind: "knocked", from: hello });
       link.end({ reason: "let_go" });
       return;
     }

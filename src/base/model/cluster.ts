@@ -3,6 +3,9 @@
 /** Leadership priority of a node that configures none. */
 export const NODE_PRIORITY_DEFAULT = 100;
 
+/** Maximum number of cluster members, learners included: each node saves the membership in a file of limited size. */
+export const MEMBERS_MAX = 12;
+
 /** One node of a cluster, as the membership describes it. */
 export interface Member {
   readonly nodeId: string;

@@ -10,8 +10,17 @@ export type { Pending } from "./entries/pending.ts";
 export { namespaceWaitKey, topicRecordsKey } from "./entries/waiters.ts";
 export { Deposed, type Term } from "./leader/leadership.ts";
 export { Forming, type ListedNode } from "./membership/forming.ts";
+export { isNewcomer } from "./membership/peer-list.ts";
 export type { ClusterOptions, Joining, ReplicaOptions } from "./options.ts";
 export { ALONE, noPeers } from "./peers/no-peers.ts";
-export type { Clock, Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";
+export type {
+  Clock,
+  Delivery,
+  PeerAddress,
+  PeerHello,
+  PeerLink,
+  Standing,
+  Transport,
+} from "./ports.ts";
 export { Replica } from "./replica.ts";
 export type { Tuning } from "./tuning.ts";

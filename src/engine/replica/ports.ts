@@ -13,8 +13,18 @@ export interface Clock {
 /** Runs `turn`, one iteration of a node's loop, after the current pass of the event loop. In production: `setImmediate`. */
 export type RequestTurn = (turn: () => void) => void;
 
+/** The part of a node's handshake that changes without a new connection. */
+export interface Standing {
+  /** The node's last durable log index when it connected. */
+  readonly lastIndex?: number | undefined;
+  /** The epoch of its membership; undefined if it has no cluster, or runs 0.10.0 or older. */
+  readonly epoch?: number | undefined;
+  /** Its address in that membership; undefined if it is no member. */
+  readonly address?: string | undefined;
+}
+
 /** What a node says about itself in the handshake of a peer connection. The transport verifies it before it accepts anything else. */
-export interface PeerHello {
+export interface PeerHello extends Standing {
   readonly nodeId: string;
   /** Id of the node's cluster, 32 hexadecimal digits; empty if the node does not belong to a cluster yet. */
   readonly clusterId: string;
@@ -24,8 +34,6 @@ export interface PeerHello {
   readonly httpUrl: string;
   /** The node's highest supported feature level (`model/features.ts`). */
   readonly featureLevel: number;
-  /** The node's last durable log index when it connected. The transport adds it. */
-  readonly lastIndex?: number | undefined;
   /**
    * Whether this peer connection replaces one that is still open, to use a new certificate. The log index in the handshake may then be out of
    * date: the old connection carries acknowledgements during the handshake.
@@ -41,6 +49,8 @@ export interface PeerHello {
 export type Delivery =
   /** A connection to the peer is open, and the peer has proved who it is. */
   | { readonly kind: "connected"; readonly from: PeerHello }
+  /** A node that is no peer, but `isNewcomer`, has proved who it is. Its connection is closed, and it will try again. */
+  | { readonly kind: "knocked"; readonly from: PeerHello }
   /** The last connection to the peer has ended. */
   | {
       readonly kind: "disconnected";
@@ -86,9 +96,9 @@ export interface Transport {
   onWake: () => void;
   /**
    * Sets the identity that this node announces in peer handshakes. Open connections that announced another identity are closed and opened again.
-   * @param lastIndex Returns the last index of this node's durable log; called for each connection.
+   * @param standing Called for each connection.
    */
-  introduce(hello: PeerHello, lastIndex?: () => number): void;
+  introduce(hello: PeerHello, standing?: () => Standing): void;
   /** Sets the peers to connect to, and closes connections to all others. */
   setPeers(peers: readonly PeerAddress[]): void;
   link(nodeId: string): PeerLink;

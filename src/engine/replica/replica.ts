@@ -54,11 +54,12 @@ import { Leadership } from "./leader/leadership.ts";
 import { Compaction } from "./maintenance/compaction.ts";
 import { MaintenanceTimes } from "./maintenance/maintenance-times.ts";
 import { Slices } from "./maintenance/slices.ts";
-import { isOtherThan, peersOf } from "./membership/addresses.ts";
+import { isOtherThan } from "./membership/addresses.ts";
 import { ClusterSettings } from "./membership/cluster-settings.ts";
 import { Incarnations } from "./membership/incarnations.ts";
 import { MemberHolds } from "./membership/member-holds.ts";
 import { Members } from "./membership/members.ts";
+import { PeerList } from "./membership/peer-list.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { PeerRepair } from "./peer-repair/peer-repair.ts";
 import { Inbox } from "./peers/inbox.ts";
@@ -97,6 +98,7 @@ export class Replica {
   readonly handOver: HandOver;
   readonly orphans: Orphans;
   readonly members: Members;
+  readonly peerList: PeerList;
   readonly peerRepair: PeerRepair;
   readonly compaction: Compaction;
   readonly reads: Reads;
@@ -178,6 +180,7 @@ export class Replica {
     this.orphans = new Orphans(consensus, this.gate, this.leaderChange);
     this.handOver = new HandOver(this);
     this.members = new Members(this, addresses);
+    this.peerList = new PeerList(consensus, addresses);
     this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
     this.concerns = new Concerns(consensus, cluster.writeConcern);
     this.reads = new Reads(consensus, Math.floor(clock.wallMs()) * READS_PER_MS);
@@ -223,12 +226,11 @@ export class Replica {
     this.disk.onWake = () => consensus.wantTurn();
     // Handle messages from peers at once: a follower must not answer a read before it has processed a commit index that has already arrived.
     consensus.transport.onWake = () => this.turn();
-    consensus.transport.introduce(this.self, () => log.syncedIndex);
     if (this.isListOther) {
       const members = this.membership.members.map((member) => member.nodeId).join(",");
       this.logger.warn("node_list_differs", { members });
     }
-    this.#meetPeers(this.membership);
+    this.peerList.open();
   }
 
   /** What this node tells its peers about itself in the handshake. */
@@ -425,13 +427,8 @@ export class Replica {
       voters: membership.voters.join(","),
       learners: membership.learners.join(","),
     });
-    this.#meetPeers(membership);
+    this.peerList.update();
     this.members.tick();
-  }
-
-  #meetPeers(membership: Membership): void {
-    const { addresses } = this.#options.cluster;
-    this.consensus.transport.setPeers(peersOf(this.self.nodeId, membership, addresses));
   }
 
   #applyCommitted(): void {

@@ -5,6 +5,7 @@ import type {
   PeerAddress,
   PeerHello,
   PeerLink,
+  Standing,
   Transport,
 } from "../../../src/engine/replica/ports.ts";
 
@@ -31,8 +32,8 @@ export class TappedTransport implements Transport {
     this.inner.onWake();
   }
 
-  introduce(hello: PeerHello, lastIndex?: () => number): void {
-    this.inner.introduce(hello, lastIndex);
+  introduce(hello: PeerHello, standing?: () => Standing): void {
+    this.inner.introduce(hello, standing);
   }
 
   setPeers(peers: readonly PeerAddress[]): void {

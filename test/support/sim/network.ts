@@ -3,11 +3,13 @@
 // nothing within one priority. When it breaks, all messages after some point are lost.
 
 import { assert } from "../../../src/base/lib/assert.ts";
+import { isNewcomer } from "../../../src/engine/replica/membership/peer-list.ts";
 import type {
   Delivery,
   PeerAddress,
   PeerHello,
   PeerLink,
+  Standing,
   Transport,
 } from "../../../src/engine/replica/ports.ts";
 import type { Prng } from "../prng.ts";
@@ -324,12 +326,15 @@ export class SimNetwork {
     if (hello === undefined) return;
     const isThere = to !== undefined && !to.isDead && to.hello !== undefined;
     const isOpen = !this.#isBlocked(from.id, toId) && !this.#isBlocked(toId, from.id);
-    if (isThere && isOpen && !to.peers.has(from.id)) from.deniedBy.add(toId);
+    const isUnknown = isThere && isOpen && !to.peers.has(from.id);
+    const knocks = isUnknown && isNewcomer(to.says as PeerHello, hello);
+    if (isUnknown && !knocks) from.deniedBy.add(toId);
     else from.deniedBy.delete(toId);
     if (!isThere || !isOpen || !to.lets(hello)) {
       const pair = `${from.id} ${toId}`;
       this.failures.set(pair, (this.failures.get(pair) ?? 0) + 1);
       from.retryAt(toId, this.nowMs + this.#drawn(RETRY_MS_MIN, RETRY_MS_MAX));
+      if (knocks) to.receive({ kind: "knocked", from: hello });
       return;
     }
     // A second connection from the same peer replaces the first one.
@@ -441,7 +446,7 @@ class SimTransport implements Transport {
   readonly id: string;
   onWake: () => void = () => undefined;
   hello: PeerHello | undefined;
-  #lastIndex: () => number = () => 0;
+  #standing: () => Standing = () => ({});
   isDead = false;
   /** Whether an event happened inside a method of the transport, so that `onWake` must still be called. */
   isWakeOwed = false;
@@ -467,11 +472,11 @@ class SimTransport implements Transport {
 
   /** The handshake message that this node sends on a new connection. */
   get says(): PeerHello | undefined {
-    return this.hello && { ...this.hello, lastIndex: this.#lastIndex() };
+    return this.hello && { ...this.hello, ...this.#standing() };
   }
 
-  introduce(hello: PeerHello, lastIndex = (): number => 0): void {
-    this.#lastIndex = lastIndex;
+  introduce(hello: PeerHello, standing = (): Standing => ({ lastIndex: 0 })): void {
+    this.#standing = standing;
     assert(hello.nodeId === this.id, `Cannot introduce ${this.id} as ${hello.nodeId}`);
     if (this.isDead || JSON.stringify(hello) === JSON.stringify(this.hello)) return;
     this.hello = { ...hello };

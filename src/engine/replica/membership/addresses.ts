@@ -53,7 +53,7 @@ export function guessHttpUrl(nodeId: string, listed: readonly PeerAddress[]): st
 }
 
 /** Parses `host:port`; undefined when it is malformed. */
-function parseAddress(nodeId: string, address: string): PeerAddress | undefined {
+export function parseAddress(nodeId: string, address: string): PeerAddress | undefined {
   const match = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d{1,5})$/.exec(address);
   const host = match?.[1] ?? match?.[2];
   return host === undefined ? undefined : { nodeId, host, port: Number(match?.[3]) };

@@ -5,6 +5,7 @@
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import {
   fitsStateFile,
+  MEMBERS_MAX,
   type Member,
   type Membership,
   NODE_PRIORITY_DEFAULT,
@@ -18,8 +19,6 @@ import type { Gate } from "../gate.ts";
 import type { PeerAddress, PeerHello } from "../ports.ts";
 import { overridingAddress } from "./addresses.ts";
 
-/** Maximum number of cluster members, learners included: each node saves the membership in a file of limited size. */
-const MEMBERS_MAX = 12;
 const NODE_ID_RULE = /^[A-Za-z0-9._-]{1,120}$/;
 const ADDRESS_RULE = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]{1,255}):\d{1,5}$/;
 

@@ -14,6 +14,7 @@ import type { Health } from "../leader/health.ts";
 import type { Compaction } from "../maintenance/compaction.ts";
 import type { Incarnations } from "../membership/incarnations.ts";
 import type { Members } from "../membership/members.ts";
+import type { PeerList } from "../membership/peer-list.ts";
 import type { PeerRepair } from "../peer-repair/peer-repair.ts";
 import type { PeerHello } from "../ports.ts";
 import type { LogClock } from "../time/log-clock.ts";
@@ -28,6 +29,7 @@ interface Receivers {
   readonly health: Health;
   readonly orphans: Orphans;
   readonly members: Members;
+  readonly peerList: PeerList;
   readonly peerRepair: PeerRepair;
   readonly compaction: Compaction;
   readonly peerVitals: Map<string, Vitals>;
@@ -70,7 +72,8 @@ export class Inbox {
         logger[delivery.isExpected ? "info" : "warn"]("peer_disconnected", { node: from.nodeId });
         this.#to.health.noteDisconnected(from.nodeId);
         consensus.drive({ kind: "unreachable", nodeId: from.nodeId, isSilent: delivery.isSilent });
-      } else this.#message(from, delivery.bytes);
+      } else if (delivery.kind === "knocked") this.#to.peerList.admit(from);
+      else this.#message(from, delivery.bytes);
     }
   }
 

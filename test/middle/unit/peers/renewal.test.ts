@@ -92,7 +92,7 @@ test("a log that grows during a renewal is not mistaken for an old copy, but a r
   // The new connection's handshake states log index 5. Before the handshake completes, the old connection reports index 6.
   one.transport.introduce(helloOf("one"), () => {
     one.transport.send("other", "urgent", [Uint8Array.of(6)]);
-    return 5;
+    return { lastIndex: 5 };
   });
   one.transport.renewTls(readTlsMaterial(former.pathsOf("one")));
   await untilTrue("the connection is renewed", () => verdicts().length === 2);

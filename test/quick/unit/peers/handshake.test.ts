@@ -170,7 +170,7 @@ test("a listener refuses a connection that is meant for another node", () => {
 
 test("the dialler refuses a reply of another node", () => {
   const dialler = new DiallerHandshake(
-    inputOf("dialler", { isExpected: (id) => id === "listener" }),
+    inputOf("dialler", { isExpected: ({ nodeId }) => nodeId === "listener" }),
     "listener",
   );
   const { word, body } = wordOf(

@@ -8,6 +8,7 @@ import { withCompaction } from "./compaction.ts";
 import { withCompressedFiles } from "./compressed-files.ts";
 import { type ClusterFeature, drawClusterFeatures } from "./features.ts";
 import { withHooks } from "./hooks.ts";
+import { withNewcomers } from "./newcomers.ts";
 import { withHistory } from "./packs.ts";
 import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
 import { withSchedules } from "./schedules.ts";
@@ -49,6 +50,7 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
     const { filesPerEntriesMax, ...replica } = plan.tuning.replica ?? {};
     plan = { ...plan, tuning: { ...plan.tuning, replica } };
   }
+  if (features.newcomers) plan = withNewcomers(plan);
   if (features.limits) plan = withLimits(plan, prng.fork("limits"));
   if (features.pool)
     plan = {

@@ -30,6 +30,7 @@ export const CLUSTER_FEATURES = {
   limits: 0.3,
   upgrade: 0.3,
   recovery: 0.3,
+  newcomers: 0.25,
   small: 0.35,
   pool: 0.3,
 } satisfies Chances<string>;
@@ -90,6 +91,7 @@ export function usedIn(world: ClusterWorld): ClusterFeature[] {
     limits: served("limits"),
     upgrade: world.nodes.some(({ featureLevelMax }) => featureLevelMax === plan.upgrade?.to),
     recovery: world.recovery.counts.returns > 0,
+    newcomers: world.newcomers.isDone,
     small: plan.diskBytes !== undefined && world.nodes.some(({ wasShort }) => wasShort),
   };
   return (Object.keys(uses) as ClusterFeature[]).filter((name) => uses[name]);

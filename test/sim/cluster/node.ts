@@ -252,7 +252,7 @@ export class ClusterNode {
         quickTicks: plan.quickTicks,
         heartbeatTicks: plan.heartbeatTicks,
         httpUrl: urlOf(this.id),
-        addresses,
+        addresses: plan.features.newcomers ? addresses.filter(isListed) : addresses,
         catchUpBytes: plan.catchUpBytes,
       },
       random: () => this.#prng.below(1 << 20) / (1 << 20),

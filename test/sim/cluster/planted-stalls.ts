@@ -28,6 +28,7 @@ import { END_BUGS } from "./planted-ends.ts";
 import { HOOK_BUGS } from "./planted-hooks.ts";
 import { INDEX_BUGS } from "./planted-indexes.ts";
 import { LOSS_BUGS } from "./planted-losses.ts";
+import { NEWCOMER_BUGS } from "./planted-newcomers.ts";
 import { ORPHAN_BUGS } from "./planted-orphans.ts";
 import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
@@ -143,6 +144,7 @@ export const STALLS = {
   ...ORPHAN_BUGS,
   ...SCHEDULE_BUGS,
   ...HOOK_BUGS,
+  ...NEWCOMER_BUGS,
   ...END_BUGS,
   ...LOSS_BUGS,
   ...COMPRESSION_BUGS,

@@ -38,6 +38,7 @@ import { Invariants } from "./invariants.ts";
 import { checkNode, judge } from "./judge.ts";
 import { Ledger, observeApplied } from "./ledger.ts";
 import { MemberClient } from "./members.ts";
+import { Newcomers } from "./newcomers.ts";
 import { ClusterNode, DISK_BYTES, urlOf } from "./node.ts";
 import { OutageSigns } from "./outage-signs.ts";
 import type { ClusterPlan } from "./plan.ts";
@@ -113,6 +114,7 @@ export class ClusterWorld {
   readonly budgets = new Budgets(this);
   readonly promptness = new Promptness(this);
   readonly recovery: Recovery;
+  readonly newcomers: Newcomers;
   readonly faults: ClusterFaults;
   readonly scheduler: Prng;
   readonly bug: ClusterBug | undefined;
@@ -193,6 +195,7 @@ export class ClusterWorld {
     this.watches = new Watches(this, prng.fork("watches"));
     this.hoarders = new Hoarders(this, prng.fork("hoarders"));
     this.recovery = new Recovery(this, prng.fork("recovery"));
+    this.newcomers = new Newcomers(this, prng.fork("newcomers"));
     this.ledger.onEntry.push(() => this.budgets.committed());
     this.#invariants = new Invariants(this);
     this.trace.event("plan", JSON.stringify(this.plan));
@@ -228,6 +231,7 @@ export class ClusterWorld {
       this.#rest();
       this.recovery.upgrade();
       this.recovery.run();
+      this.newcomers.run();
       this.compressed?.flip();
       // The remaining checks read everything, which would take most of a run's events with slow disks.
       for (const node of this.nodes) node.diskFactor = CHECKS_DISK_FACTOR;

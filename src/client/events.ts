@@ -12,6 +12,11 @@ export interface StreamOptions {
   readonly timeoutMs?: CallOptions["timeoutMs"];
 }
 
+interface FollowOptions extends StreamOptions, Pick<Call, "attemptsMax"> {
+  /** Whether the first connection outlasts an outage too. */
+  readonly waitsAtStart?: boolean;
+}
+
 /** A block of a stream. One that only sets the `id` has no `data`. */
 export interface StreamEvent {
   /** `open` begins each connection. */
@@ -30,10 +35,10 @@ export async function* followEvents(
   cluster: Cluster,
   path: string,
   lastId: () => string | undefined,
-  { signal, timeoutMs, attemptsMax }: StreamOptions & Pick<Call, "attemptsMax">,
+  { signal, timeoutMs, attemptsMax, waitsAtStart = false }: FollowOptions,
 ): AsyncGenerator<readonly StreamEvent[], void> {
   const isOver = (): boolean => signal?.aborted === true;
-  for (let wasOpen = false; !isOver(); await pause(REOPEN_MS, signal)) {
+  for (let isPatient = waitsAtStart; !isOver(); await pause(REOPEN_MS, signal)) {
     const id = lastId();
     // A client that asks for events by name gets no error status from a node that is not ready.
     const headers = { accept: "*/*", ...(id !== undefined && { "last-event-id": id }) };
@@ -44,13 +49,14 @@ export async function* followEvents(
         headers,
         signal,
         timeoutMs,
-        attemptsMax: wasOpen ? undefined : attemptsMax,
+        attemptsMax: isPatient ? undefined : attemptsMax,
       });
-      [wasOpen, isOpen] = [true, true];
+      isPatient = true;
+      isOpen = true;
       if ((yield* eventsOf(reply)) === "closed" || reply.status === 204) return;
     } catch (error) {
       if (isOver()) return;
-      if (!(wasOpen && error instanceof AyderError && error.isPassing)) throw error;
+      if (!(isPatient && error instanceof AyderError && error.isPassing)) throw error;
       if (!isOpen)
         cluster.warn(`The stream ${path} is interrupted, and keeps trying: ${error.message}`);
     }

@@ -88,6 +88,7 @@ export class Backups {
     const { nodeId, clusterId, incarnation } = replica.self;
     const { epoch } = replica.membership;
     const createdMs = Math.floor(replica.clock.wallMs());
+    const { gaps } = replica.peerRepair;
     const moment = {
       createdMs,
       nodeId,
@@ -97,7 +98,8 @@ export class Backups {
       applied,
       stateHash: null,
       earlier: [],
-      ...gapsField(replica.peerRepair.gaps.ranges()),
+      // A node that is not ready has not searched for gaps.
+      ...gapsField(replica.isReady ? gaps.ranges() : gaps.findAll()),
     };
     let check: BackupCheck | undefined;
     try {

@@ -55,7 +55,7 @@ import { joinPool } from "./memory-owners.ts";
 import { Producer } from "./produce.ts";
 import { BatchProducer } from "./produce-batch.ts";
 import { Queues } from "./queues/queues.ts";
-import { whyNotReady, whyStale } from "./readiness.ts";
+import { servesStale, whyNotReady, whyStale } from "./readiness.ts";
 import { RecordReads } from "./record-reads.ts";
 import { RetentionPass } from "./retention-pass.ts";
 import { ROCKET_LIMITS, type RocketLimits } from "./rocket/ring.ts";
@@ -235,6 +235,8 @@ export class Broker {
     return {
       /** Whether the node serves reads. Without a leader it still serves them from its local state. */
       ready: replica.isReady,
+      /** Whether it serves at least the reads that accept stale data. */
+      servesLocal: replica.isReady || servesStale(replica),
       hasLeader: replica.raft.leaderId !== undefined,
       term: replica.raft.term,
       /** Why `/ready` fails, as a machine-readable code; otherwise empty. */

@@ -16,6 +16,15 @@ export function whyStale(replica: Replica): string {
   return replica.raft.role === "leader" ? "" : whyLeftBehind(replica);
 }
 
+/**
+ * Whether a member that has found no leader since its start answers a reader who accepts stale data. It has applied only entries
+ * that it knew to be committed.
+ */
+export function servesStale({ gate, isRemoved, leaderChange, raft, state }: Replica): boolean {
+  if (gate.isStopping || gate.isReplaced || isRemoved || raft.isFenced) return false;
+  return leaderChange.isStranded && state.featureLevel >= FEATURE_LEVEL_MIN;
+}
+
 /** Why a node is not ready, as a machine-readable code; empty if it is. */
 export function whyNotReady(replica: Replica): string {
   if (replica.isReady) return whyStale(replica) || whyLeftBehind(replica);

@@ -24,6 +24,8 @@ export class Gate {
   isReady = false;
   /** Whether new requests are refused because the node is shutting down. */
   isStopping = false;
+  /** Whether the log is about to be closed and replaced. */
+  isReplaced = false;
   /** Whether this node is the leader, and has applied the first entry of its term. */
   isEstablished = false;
   /** Full voters without which there is no majority. More records would use up their reserve, and then no deletion could commit. */

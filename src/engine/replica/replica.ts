@@ -353,6 +353,7 @@ export class Replica {
 
   /** Closes this replica once no disk operation is in flight, so that a new replica can open the files. Returns false if it must still wait. */
   #tryClose(): boolean {
+    this.gate.isReplaced = true;
     this.gate.isReady = false;
     this.#complete();
     if (!this.log.isQuiet) return false;

@@ -70,6 +70,10 @@ function atMemoryGate(services: RouteServices, doc: RouteDoc, handler: Handler):
 }
 
 const LINEARIZABLE = /[?&]consistency=linearizable(?:&|$)/i;
+const LOCAL = /[?&]consistency=local(?:&|$)/i;
+
+/** Whether a read names `consistency=local`, and so accepts stale data. */
+export const asksLocal = ({ request }: Call): boolean => LOCAL.test(request.url);
 
 /** Lets a read without a parameter `consistency` of its own first catch up with the leader, if it asks for that. */
 function caughtUp(services: RouteServices, doc: RouteDoc, handler: Handler): Handler {

@@ -125,8 +125,8 @@ const classOfPoll = <T>({ liveBroker }: ServingDependencies, { request }: Poll<T
 
 /** Starts a consume request. If it has `since`, first converts that time to offsets. */
 function begin<T>(services: ServingDependencies, poll: Poll<T>): Answer<T> {
-  const { grant, topic: name, partition, sinceMs } = poll.request;
-  if (sinceMs === undefined || readGate(services) !== undefined)
+  const { grant, topic: name, partition, sinceMs, acceptsStale } = poll.request;
+  if (sinceMs === undefined || readGate(services, acceptsStale) !== undefined)
     return pollTopic(services, poll, undefined);
   const found = findReadable(services, grant, name, partition ?? 0);
   const topic = found.ok ? found.value : undefined;
@@ -147,7 +147,10 @@ function pollTopic<T>(
   const { lifecycle } = services;
   const { request } = poll;
   // When the node stops during a long poll, the client gets an empty reply and can continue with another node.
-  const gate = known !== undefined && lifecycle.isStopping ? undefined : readGate(services);
+  const gate =
+    known !== undefined && lifecycle.isStopping
+      ? undefined
+      : readGate(services, request.acceptsStale);
   if (gate !== undefined) return fail(gate);
   const highest = Math.max(request.partition ?? 0, ...(request.offsets?.keys() ?? []));
   const found = findReadable(services, request.grant, request.topic, highest);

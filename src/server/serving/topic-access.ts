@@ -50,13 +50,20 @@ export const newTopicDefaults = ({
 /** Whether the node serves reads, and the reason why `/ready` fails, which is empty if it does not. */
 export const readinessOf = ({
   liveBroker,
-}: ServingDependencies): { readonly ready: boolean; readonly reason: string } =>
-  liveBroker?.status() ?? { ready: false, reason: "waiting_for_peers" };
+}: ServingDependencies): {
+  readonly ready: boolean;
+  readonly servesLocal: boolean;
+  readonly reason: string;
+} => liveBroker?.status() ?? { ready: false, servesLocal: false, reason: "waiting_for_peers" };
 
-/** Returns why this node currently serves no reads of records and topics; undefined when it does. Followers serve reads, too. */
-export function readGate(services: ServingDependencies): Refusal | undefined {
-  const { ready, reason } = readinessOf(services);
-  return ready ? undefined : refuse("not_ready", `Node is not ready: ${reason}`);
+/**
+ * Returns why this node currently serves no reads of records and topics; undefined when it does. Followers serve reads, too.
+ * @param isLocal Whether the request names `consistency=local`, or has passed this gate before.
+ */
+export function readGate(services: ServingDependencies, isLocal = false): Refusal | undefined {
+  const { ready, servesLocal, reason } = readinessOf(services);
+  if (isLocal ? servesLocal : ready) return undefined;
+  return refuse("not_ready", `Node is not ready: ${reason}`);
 }
 
 /** Returns a refusal if this node cannot read a topic's records: only the leader has the records of a rocket (in-memory) topic. */

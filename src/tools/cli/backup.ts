@@ -21,7 +21,7 @@ import {
   verifyBackup,
 } from "../../engine/log/mod.ts";
 import { asBackupFailure, BackupShelf, bucketAt, isBucket, storedIn } from "./backup-shelf.ts";
-import { type Access, awaitReady, type Choice, preferReady, staleText } from "./connection.ts";
+import { type Access, awaitReady, type Choice, staleText } from "./connection.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { heldIn, wireOf } from "./earlier-files.ts";
 import { usageOf } from "./help.ts";
@@ -157,7 +157,7 @@ async function chooseNode(
   output: Output,
 ): Promise<Choice & { readonly consistency: string }> {
   const mayFallBack = !named.has("consistency");
-  const choice = await (mayFallBack ? awaitReady : preferReady)(access);
+  const choice = await awaitReady(access, !mayFallBack);
   const fallsBack = mayFallBack && choice.isStale;
   if (fallsBack && existsSync(file))
     throw new FatalError(

@@ -31,6 +31,8 @@ export interface Choice extends Access {
   readonly isStale: boolean;
   /** Whether no node is ready, and an election or the replay after it may change that. */
   readonly mayGetReady: boolean;
+  /** Whether no node is ready, but one has answered. So the addresses are right. */
+  readonly isUnready: boolean;
 }
 
 /** Puts the first node that is ready in front, or else the first one that still answers local reads. */
@@ -46,9 +48,11 @@ export async function preferReady(access: Access): Promise<Choice> {
   const asked = urls.map((url) => ({ url, reply: ask(url).catch(() => null) }));
   let [ready, leaderless]: (URL | undefined)[] = [];
   let mayGetReady = false;
+  let isUnready = false;
   for (const { url, reply } of asked) {
     const said = await reply;
     mayGetReady ||= said?.reason === "no_leader" || said?.reason === "replaying";
+    isUnready ||= said?.ready === false;
     if (said?.stale === true) leaderless ??= url;
     if (said?.ready !== true) continue;
     ready = url;
@@ -62,13 +66,18 @@ export async function preferReady(access: Access): Promise<Choice> {
     urls: [first, ...others],
     isStale: first === leaderless,
     mayGetReady: mayGetReady && ready === undefined,
+    isUnready: isUnready && ready === undefined,
   };
 }
 
-/** Like `preferReady`, but waits for an election, and for the replay after it. */
-export async function awaitReady(access: Access): Promise<Choice> {
+/**
+ * Like `preferReady`, but waits for an election, and for the replay after it.
+ * @param acceptsStale Whether a node that answers local reads ends the wait.
+ */
+export async function awaitReady(access: Access, acceptsStale = false): Promise<Choice> {
   for (const endMs = performance.now() + ELECTION_MS_MAX; ; await Bun.sleep(ASK_AGAIN_MS)) {
     const choice = await preferReady(access);
+    if (acceptsStale && choice.isStale) return choice;
     if (!choice.mayGetReady || performance.now() >= endMs) return choice;
   }
 }

@@ -50,10 +50,19 @@ export class LeaderChange {
    * only for a short break to end.
    */
   get isLost(): boolean {
+    return this.#isLostSince(this.#settledMs);
+  }
+
+  /** The same, but a node that has just started first gets that long to find the cluster. */
+  get isStranded(): boolean {
+    return this.#isLostSince(Math.max(this.#settledMs, this.#startedMs));
+  }
+
+  #isLostSince(sinceMs: number): boolean {
     const { running, tuning } = this.#consensus;
     if (this.#isInTouch) return false;
     const patienceMs = this.#electionMs + (this.hearsMajority ? tuning.changeMs : 0);
-    return running.nowMs - this.#settledMs >= patienceMs;
+    return running.nowMs - sinceMs >= patienceMs;
   }
 
   /** Whether a read should stop waiting for a leader. It always outlasts a short stall, or the first election after a start. */

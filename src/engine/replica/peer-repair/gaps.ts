@@ -1,5 +1,5 @@
 // Knows the gaps of this node's log: offsets of durable topics that are neither deleted nor packed, and that no file has. They are
-// judged only while the node is ready. Before that, its files may lack records whose deletion it has yet to apply.
+// remembered only while the node is ready. Before that, its files may lack records whose deletion it has yet to apply.
 
 import { MissingOffsets } from "../../../base/lib/fatal.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
@@ -53,7 +53,7 @@ export class Gaps {
     return this.all().reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0);
   }
 
-  /** Searches all partitions at once, for a command that has opened the log of a single node. */
+  /** Searches all partitions at once, for a backup before the node is ready, or a command that has opened the log of a single node. */
   findAll(): readonly MissingRecords[] {
     return this.ranges([...this.#offsets.durableKeys()].flatMap((key) => this.findIn(key)));
   }

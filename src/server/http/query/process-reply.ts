@@ -117,7 +117,9 @@ async function answer(
     const confirmed = await services.broker.readBarrier(timeMsMax);
     if (!confirmed.ok) return reply.fail(confirmed.error);
   }
-  const gate = readGate(services) ?? (consistency ? undefined : services.broker.staleGate());
+  const gate =
+    readGate(services, consistency === "local") ??
+    (consistency ? undefined : services.broker.staleGate());
   if (gate !== undefined) return reply.fail(gate);
   const opened = await resultOf(open);
   if (!opened.ok) return reply.fail(opened.error);

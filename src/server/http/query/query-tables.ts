@@ -89,7 +89,7 @@ function topicOf(
   name: string,
 ): Result<PinnedTopic, Refusal> {
   // During a re-sync, every topic would seem to be missing.
-  const gate = readGate(services);
+  const gate = readGate(services, true);
   if (gate !== undefined) return fail(gate);
   const named = entryOf(tables, name);
   if (named !== undefined) return findTopic(services, grant, named.topic);

@@ -15,7 +15,7 @@ import type { HttpServices } from "../services.ts";
 /** The registry's topic, if the client may read it. */
 export function findSchemas(services: HttpServices, grant: Grant): Result<PinnedTopic, Refusal> {
   // During a re-sync, the topic would seem to be missing.
-  const gate = readGate(services);
+  const gate = readGate(services, true);
   if (gate !== undefined) return fail(gate);
   const name = services.config.schemasTopic;
   const found = findReadable(services, grant, name, 0);

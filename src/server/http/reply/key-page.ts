@@ -61,7 +61,7 @@ export function confirmed(
   query: { readonly consistency?: string | undefined; readonly timeout_ms?: number | undefined },
   answer: () => Outcome | Promise<Outcome>,
 ): Outcome | Promise<Outcome> {
-  const refusal = readGate(services);
+  const refusal = readGate(services, true);
   if (query.consistency === "local") return refusal === undefined ? answer() : fail(refusal);
   const timeoutMs = query.timeout_ms ?? services.config.writeTimeoutMs;
   return services.broker
@@ -133,7 +133,7 @@ export function namedKeysReply(
 
 /** For a read that has waited at the memory gate: fails if the node has lost its log meanwhile. */
 export function readable(services: HttpServices): Outcome | undefined {
-  const refusal = readGate(services);
+  const refusal = readGate(services, true);
   return refusal && fail(refusal);
 }
 

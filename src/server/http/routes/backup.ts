@@ -72,11 +72,12 @@ async function begin(
 ): Promise<Outcome> {
   const query = checkQuery(BackupQuery, request.url);
   if (!query.ok) return query;
-  const refusal = readGate(services);
+  const { consistency, timeout_ms: timeoutMs, skip_damaged: skipsDamage = false } = query.value;
+  const isLocal = consistency === "local";
+  const refusal = readGate(services, isLocal);
   if (refusal !== undefined) return fail(refusal);
   if (request.method === "HEAD") return succeed(new Response(null, { headers: HEADERS }));
-  const { consistency, timeout_ms: timeoutMs, skip_damaged: skipsDamage = false } = query.value;
-  if (consistency !== "local") {
+  if (!isLocal) {
     const reached = await services.broker.readBarrier(timeoutMs ?? services.config.writeTimeoutMs);
     if (!reached.ok) return reached.error.code === "no_quorum" ? fail(CUT_OFF) : reached;
   }
@@ -89,7 +90,7 @@ async function begin(
     }
     if (backup.error.code !== "not_ready" || waitedMs >= REPAIR_WAIT_MS_MAX) return backup;
     await Bun.sleep(REPAIR_POLL_MS);
-    if (request.signal.aborted || readGate(services) !== undefined) return backup;
+    if (request.signal.aborted || readGate(services, isLocal) !== undefined) return backup;
   }
 }
 

@@ -6,7 +6,7 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { findTopic, partitionsOf, readGate } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
-import { guarded } from "../guarded.ts";
+import { asksLocal, guarded } from "../guarded.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { groupsOf, listGroups, membersOf, showGroup } from "../reply/group-page.ts";
 import { jsonReply, textReply } from "../reply/replies.ts";
@@ -113,7 +113,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     const query = checkQuery(AllGroupsQuery, call.request.url);
     if (!query.ok) return query;
     const { members: hasMembers = false, queues: hasQueues = true } = query.value;
-    const refusal = gateOf(services, hasMembers);
+    const refusal = gateOf(services, call, hasMembers);
     if (refusal !== undefined) return fail(refusal);
     const { topic, after, limit = limits.GROUPS_SHOWN_DEFAULT } = query.value;
     if (topic !== undefined) {
@@ -133,7 +133,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, LIST, (call) => {
     const query = checkQuery(GroupListQuery, call.request.url);
     if (!query.ok) return query;
-    const refusal = readGate(services);
+    const refusal = readGate(services, asksLocal(call));
     if (refusal !== undefined) return fail(refusal);
     const topic = findTopic(services, call.grant, call.params["topic"] ?? "");
     if (!topic.ok) return topic;
@@ -151,7 +151,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     const query = checkQuery(GroupQuery, call.request.url);
     if (!query.ok) return query;
     const { members: hasMembers = false } = query.value;
-    const refusal = gateOf(services, hasMembers);
+    const refusal = gateOf(services, call, hasMembers);
     if (refusal !== undefined) return fail(refusal);
     const topic = findTopic(services, call.grant, path.value.topic);
     if (!topic.ok) return topic;
@@ -177,8 +177,8 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
 ];
 
 /** Any node knows the offsets of groups, but only the leader knows their members. */
-const gateOf = (services: HttpServices, hasMembers: boolean): Refusal | undefined =>
-  readGate(services) ?? (hasMembers ? services.broker.leaderGate() : undefined);
+const gateOf = (services: HttpServices, call: Call, hasMembers: boolean): Refusal | undefined =>
+  readGate(services, asksLocal(call)) ?? (hasMembers ? services.broker.leaderGate() : undefined);
 
 async function reset(
   services: HttpServices,

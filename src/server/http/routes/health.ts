@@ -40,7 +40,8 @@ const READY: RouteDoc = {
 
 function notReady(reason: string, services: HttpServices): Response {
   const { advice, isEmpty } = services.lifecycle;
-  const isStale = readGate(services) === undefined && services.broker.staleGate() !== undefined;
+  const isStale =
+    readGate(services, true) === undefined && services.broker.staleGate() !== undefined;
   const body = {
     ready: false,
     reason,

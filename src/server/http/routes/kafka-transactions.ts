@@ -5,7 +5,7 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { partsOfName } from "../../../base/model/scopes.ts";
 import { abortRefusal, nameRefusal, nodeRefusal, readGate, viewerOf } from "../../serving/mod.ts";
-import { guarded } from "../guarded.ts";
+import { asksLocal, guarded } from "../guarded.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
@@ -52,7 +52,7 @@ export const kafkaTransactionRoutes = (services: HttpServices): readonly Route[]
 ];
 
 function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
-  const refusal = readGate(services);
+  const refusal = readGate(services, asksLocal(call));
   if (refusal !== undefined) return fail(refusal);
   const { broker } = services;
   const [views, viewer] = [broker.transactionViews, viewerOf(call.grant)];

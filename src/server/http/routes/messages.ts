@@ -27,7 +27,7 @@ import {
   readGate,
 } from "../../serving/mod.ts";
 import { originOf, otherOrigin, tagOf } from "../event-ids.ts";
-import { guarded } from "../guarded.ts";
+import { asksLocal, guarded } from "../guarded.ts";
 import { type Candidate, decodePage, FramedParts } from "../query/decoded-page.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
@@ -81,7 +81,7 @@ export const messageRoutes = (services: HttpServices): readonly Route[] => [
 ];
 
 function topicOf(services: HttpServices, call: Call, partition = 0): Result<PinnedTopic, Refusal> {
-  const refusal = readGate(services);
+  const refusal = readGate(services, asksLocal(call));
   if (refusal !== undefined) return fail(refusal);
   if (!services.replyMemory.hasRoom(call.grant.scope))
     return fail(services.replyMemory.overloaded(call.grant.scope));

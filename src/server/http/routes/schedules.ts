@@ -264,7 +264,7 @@ async function whenCurrent(
   build: (broker: Broker) => Outcome,
 ): Promise<Outcome> {
   const { broker, config } = services;
-  if (query.consistency !== "local" || !broker.status().ready) {
+  if (query.consistency !== "local" || !broker.status().servesLocal) {
     const confirmed = await broker.readBarrier(timeoutOf(query.timeout_ms, config));
     if (!confirmed.ok) return confirmed;
   }

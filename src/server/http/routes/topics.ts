@@ -17,7 +17,7 @@ import {
   recordsGate,
   topicRefusal,
 } from "../../serving/mod.ts";
-import { asStep, guarded } from "../guarded.ts";
+import { asksLocal, asStep, guarded } from "../guarded.ts";
 import { largeTextReply } from "../reply/buffered-reply.ts";
 import { groupsOf } from "../reply/group-page.ts";
 import { jsonReply } from "../reply/replies.ts";
@@ -169,7 +169,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, LIST, (call) => {
     const query = checkQuery(TopicListQuery, call.request.url);
     if (!query.ok) return query;
-    const refusal = readGate(services);
+    const refusal = readGate(services, asksLocal(call));
     if (refusal !== undefined) return fail(refusal);
     return listTopics(services, call, query.value);
   }),
@@ -221,7 +221,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
 ];
 
 function showTopic(services: HttpServices, call: Call): Outcome {
-  const refusal = readGate(services);
+  const refusal = readGate(services, asksLocal(call));
   if (refusal !== undefined) return fail(refusal);
   const { topic: name = "" } = call.params;
   const topic = findTopic(services, call.grant, name);
@@ -261,7 +261,7 @@ async function listTopics(
     if (name > after) first.add(name);
   });
   // A re-sync may have begun meanwhile.
-  const refusal = readGate(services);
+  const refusal = readGate(services, true);
   if (refusal !== undefined) return fail(refusal);
   const { names, hasMore } = first.page();
   const topics = names.flatMap((name) => holdTopic(services, name) ?? []);

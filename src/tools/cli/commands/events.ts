@@ -9,7 +9,7 @@ interface DataEvent {
   readonly data: string;
 }
 
-/** Passes each event of a stream to `take`, across restarts and elections. The first connection must succeed. */
+/** Passes each event of a stream to `take`, across restarts and elections. At the start, a node must at least answer. */
 export const followEvents = (
   session: Session,
   request: NodeRequest,
@@ -21,14 +21,15 @@ export const followEvents = (
 
 /** Like `followEvents`, for the events that arrive together. The stream waits for `take`. Its first batch may be empty. */
 export function followBatches(
-  { connection }: Session,
+  { access, connection, output }: Session,
   { act, path }: NodeRequest,
   take: (events: readonly DataEvent[]) => Promise<void>,
 ): Promise<void> {
   let lastId: string | undefined;
-  const { attemptsMax } = connection.promptly;
+  const options = { attemptsMax: connection.promptly.attemptsMax, waitsAtStart: access.isUnready };
+  if (access.isUnready) output.complain("Waiting for a node to get ready");
   const follow = async (): Promise<void> => {
-    const stream = eventsOf(connection.ayder.cluster, path, () => lastId, { attemptsMax });
+    const stream = eventsOf(connection.ayder.cluster, path, () => lastId, options);
     for await (const events of stream) {
       await take(
         events.flatMap(({ name, data }) =>

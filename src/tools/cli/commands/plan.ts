@@ -4,7 +4,7 @@ import { decodeLatin1 } from "../../../base/lib/codecs/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
 import { PAST_TIME_RULE, pastTimeIn } from "../../../base/lib/text/time-text.ts";
 import type { Call } from "../../../client/mod.ts";
-import { type Access, bodyOf, Connection, preferReady, staleText } from "../connection.ts";
+import { bodyOf, type Choice, Connection, preferReady, staleText } from "../connection.ts";
 import { shellWord } from "../escape.ts";
 import { usageOf } from "../help.ts";
 import { readAuthorities, routeUrl } from "../node-client.ts";
@@ -53,7 +53,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 /** The context of a running client command: its connection and its output. */
 export interface Session {
   readonly output: Output;
-  readonly access: Access;
+  readonly access: Choice;
   readonly connection: Connection;
   /** Whether the client command prints its output as JSON lines. */
   readonly isJson: boolean;

@@ -230,7 +230,8 @@ export const CLIENT_COMMANDS = {
   },
   tail: {
     summary: "Print new records of a topic as they arrive.",
-    details: "The command continues after a restart of the node, without a gap.",
+    details:
+      "The command waits for a leader, and continues after a restart of the node without a gap.",
     arguments: [TOPIC],
     options: {
       partition: PARTITION,

@@ -42,11 +42,13 @@ export class Newcomers {
     const isSound = nodes.every(({ hasRot, isLossy }) => !hasRot && !isLossy);
     if (!plan.features.newcomers || added === undefined || voters.length < 3 || !isSound) return;
     const [away, removed, ...others] = this.#shuffled(voters) as [ClusterNode, ClusterNode];
-    clients.reopen({ count: 1, pauseMs: PAUSE_MS, begin: (client) => clients.write(client, 0) });
     this.#stop(away, "and misses a replacement");
     this.#add(added);
+    this.#load();
     this.#ask(`remove ${removed.id}`, ({ members }) => members.remove(removed.id));
     this.#ask(`transfer to ${added.id}`, ({ handOver }) => handOver.request(added.id));
+    // With the smallest thresholds, a member would catch up more slowly than a client writes.
+    clients.isClosing = true;
     if (this.#prng.chance(0.5)) this.#stop(removed, "after its removal");
     const dead = others.slice(0, Math.floor((voters.length - 1) / 2));
     // With the others dead, the new node needs the vote of the member that returns. Otherwise it is that member's leader.
@@ -54,6 +56,8 @@ export class Newcomers {
     for (const node of dead) this.#stop(node, "and leaves a bare majority");
     if (this.#prng.chance(0.5)) this.#pause(10 * plan.quickTicks * plan.tickMs);
     this.#return(away, added);
+    this.#until(() => clients.isIdle, "A client gets no answer");
+    this.#load();
     const { acknowledged } = clients;
     const { records } = world.ledger;
     const hasWritten = (): boolean =>
@@ -64,6 +68,11 @@ export class Newcomers {
     world.close();
     claim(removed.replica?.isLeading !== true, `${removed.id} leads after its removal`);
     this.isDone = true;
+  }
+
+  #load(): void {
+    const { clients } = this.#world;
+    clients.reopen({ count: 1, pauseMs: PAUSE_MS, begin: (client) => clients.write(client, 0) });
   }
 
   #shuffled(nodes: readonly ClusterNode[]): ClusterNode[] {

@@ -187,7 +187,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   ],
   sort_counts_as_reclaiming: [7, /drops no record, and moves reclaimedAt/, ["sorting", "wide"]],
   run_rounds_times: [5, /has at \d+ the time/, ["sorting", "wide"]],
-  newcomer_refused: [1, /does not find the new member|takes no write/, ["newcomers"]],
+  newcomer_refused: [4, /does not find the new member/, ["newcomers"]],
   watch_skips_keys: [4, /A watch of .* gets/, ["keys"]],
   set_skips_chunk: [7, /of a set at \w+ does not go on at/, ["wide"]],
 };

@@ -7,6 +7,7 @@
 //   --family               simulates clusters in one bucket that are restored, taken over and copied
 //   --watch                simulates a cluster with a faulty bucket, and compares its reports with restores
 //   --disks                simulates nodes whose small disks fill up, are freed and are replaced
+//   --letters              simulates dead jobs whose queues and topics are deleted and created again
 //   --positions            simulates readers that resume after restores, and in new topics of the same name
 //   --rights               simulates changes of rights in the middle of groups and transactions
 //   --fairness             simulates a work queue whose workers are never free; no job may starve

@@ -13,6 +13,7 @@ import { FAIRNESS_PLANTED } from "./fairness/planted.ts";
 import { FAIRNESS_FEATURES, runFairnessSeed } from "./fairness/world.ts";
 import { FAMILY_PLANTED, runFamilySeed } from "./family/world.ts";
 import type { Chances } from "./features.ts";
+import { LETTER_PLANTED, runLetterSeed } from "./letters/world.ts";
 import { LISTENER_FEATURES } from "./listeners/features.ts";
 import { LISTENER_PLANTED } from "./listeners/planted.ts";
 import { runListenerSeed } from "./listeners/run-seed.ts";
@@ -43,6 +44,7 @@ export const SIMULATORS = {
   disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
   rights: { run: runRightsSeed, chances: {}, bugs: RIGHTS_PLANTED },
   positions: { run: runPositionSeed, chances: {}, bugs: POSITION_PLANTED },
+  letters: { run: runLetterSeed, chances: {}, bugs: LETTER_PLANTED },
   fairness: { run: runFairnessSeed, chances: FAIRNESS_FEATURES, bugs: FAIRNESS_PLANTED },
   availability: {
     run: runAvailabilitySeed,

@@ -224,6 +224,7 @@ const BROKER: Choices<BrokerTuning> = {
   withdrawAfterMs: [0],
   // The simulated queues name their dead-letter topic, so they have no default one.
   unusedLettersMs: [],
+  lettersRestFactor: [],
   heardMs: [],
   timeMarkBytesMin: [],
   timeMarksMax: [],

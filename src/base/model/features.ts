@@ -22,6 +22,8 @@ export const FEATURE = {
   manyTopics: 10,
   /** A topic can be closed, and can expire (`topic-end.ts`). */
   topicEnds: 10,
+  /** The settings of a queue say which letters it may overtake (`overtaken-letters.ts`). */
+  rereadingQueues: 10,
 } as const;
 
 /** The limits below `FEATURE.manyTopics`: an older member needs more memory for each topic, and pauses for long with many. */

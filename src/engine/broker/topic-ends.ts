@@ -3,13 +3,11 @@
 // A closing is one command, which can share its entry with the topic's last records. The leader refuses records from the moment
 // at which it adds that command (`Topic.refusesRecords`). Readers learn of it when it is applied (`Topic.end`).
 
-import { encodeText } from "../../base/lib/codecs/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { putCommand } from "../../base/model/command-codec.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
-import { REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../base/model/queue.ts";
 import { TOPIC_END_BYTES, topicEndSet } from "../../base/model/topic-end.ts";
 import type { Replica } from "../replica/mod.ts";
 import {
@@ -21,6 +19,7 @@ import {
   UNLIMITED,
 } from "../topics/mod.ts";
 import { defaultLettersOf } from "./queues/dead-letter-topic.ts";
+import { hasWaitingLetters } from "./queues/letter-owners.ts";
 import { settled } from "./settled.ts";
 
 /** Why a topic cannot have an end of any kind; undefined if it can. @param act Completes "it cannot …". */
@@ -58,18 +57,10 @@ export function obstacleOf({ state, appliedIndex }: Replica, topic: Topic): stri
     : undefined;
 }
 
-const REDRIVE = encodeText(REDRIVE_GROUP);
-
-/** Whether a topic is a default dead-letter topic, and has letters that no redrive has passed or marked. */
-function hasLetters({ groups, queues }: TopicsState, topic: Topic): boolean {
+/** Whether a topic is a default dead-letter topic, and has letters that wait for a redrive. */
+function hasLetters(state: TopicsState, topic: Topic): boolean {
   if (!topic.name.endsWith(defaultLettersOf("")) || topic.rule.ttlMs !== UNLIMITED) return false;
-  const marks = queues.byName(topic.id, REDRIVEN_QUEUE)?.tracked;
-  return topic.nextOffset.some((end, partition) => {
-    const passed = groups.get(topic.id, partition, REDRIVE) + 1;
-    let offset = Math.max(passed, topic.startOffset[partition] ?? 0);
-    while (offset < end && marks?.find(partition, offset) !== undefined) offset++;
-    return offset < end;
-  });
+  return hasWaitingLetters(state, topic);
 }
 
 /** Why a topic cannot be closed now; undefined if it can, or is closed. */

@@ -71,6 +71,8 @@ export interface BrokerTuning {
   readonly floorsPerEntryMax: number;
   /** How long an unused dead-letter topic outlives its last queue. */
   readonly unusedLettersMs: number;
+  /** After the leader has read a dead-letter topic in the background, it rests this many times as long. */
+  readonly lettersRestFactor: number;
   /** Milliseconds between two searches for a start offset in packs: of one partition, and of any two. */
   readonly packedSearchAgainMs: number;
   readonly packedSearchPauseMs: number;
@@ -316,6 +318,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   retentionStepBytes: 512 << 10,
   floorsPerEntryMax: 1000,
   unusedLettersMs: 60_000,
+  lettersRestFactor: 20,
   packedSearchAgainMs: 60_000,
   packedSearchPauseMs: 300,
   packedSearchesMax: 16,

@@ -93,7 +93,7 @@ export class Queue {
   }
 
   /** One of the counts of the queue's positions, over all partitions. */
-  total(count: Exclude<keyof QueuePosition, "nextOffset">): number {
+  total(count: keyof QueuePosition): number {
     return this.#positions.reduce((sum, position) => sum + position[count], 0);
   }
 

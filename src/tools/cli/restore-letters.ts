@@ -30,7 +30,7 @@ export class DeadLetters {
     this.#queue = queue;
     const topic = state.byName(queue.settings.deadLetter);
     const count = queue.total("deadCount") - queue.total("redrivenCount");
-    if (topic?.mode !== "sealed" || count === 0) return;
+    if (topic?.mode !== "sealed") return;
     const stored = open(topic.name);
     const marks = state.queues.byName(topic.id, REDRIVEN_QUEUE)?.tracked;
     const sent: number[] = [];

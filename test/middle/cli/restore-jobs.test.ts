@@ -271,7 +271,8 @@ test("a second run keeps a job that was redriven after the first", async () => {
   const { code } = await node.restore();
 
   await node.send("POST", "/groups/t/q/resume", {});
-  expect([code, await node.drain("q")]).toEqual([3, [1]]);
+  // The restored record is another one than that of the letter, so the redrive has appended a copy, which the backup lacks.
+  expect([code, await node.drain("q")]).toEqual([1, [1]]);
 });
 
 test("a group that retention had passed is named, unlike one below a deletion on request", async () => {

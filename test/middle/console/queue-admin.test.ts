@@ -105,6 +105,26 @@ describe.if(hasTools("chromium"))("steering and questions in the console", () =>
     expect((await api("groups/hooks/send/jobs?state=dead")).jobs).toMatchObject([{ key: "ada" }]);
   });
 
+  test("a queue of a new topic counts the old letters, and discards one of two dead jobs with the same place", async () => {
+    const queue = { topic: "twins", group: "work" };
+    for (const value of ["old", "new"]) {
+      if (value === "new") await api("topics/twins", undefined, "DELETE");
+      await ayder.topics.create("twins", { partitions: 1 });
+      await api("groups/twins/work", { mode: "queue" }, "PUT");
+      await ayder.produce("twins", value, { key: value });
+      const [{ lease }] = (await api("lease", queue)).messages;
+      await api("settle", { ...queue, reject: [{ lease }] });
+    }
+    await open("queues/twins/work?state=dead", async (page) => {
+      await page.getByText("2 of 2 jobs").waitFor();
+      await page.getByRole("row", { name: "old" }).getByRole("link", { name: "0:0" }).click();
+      await answer(page, "Discard job", "The dead job 0:0");
+      await page.getByText("1 job is discarded").waitFor();
+      await page.getByText("1 of 1 job").waitFor();
+    });
+    expect((await api("groups/twins/work/jobs?state=dead")).jobs).toMatchObject([{ key: "new" }]);
+  });
+
   test("a queue without a dead-letter topic shows, retries and discards its dead jobs, and is charted, limited and emptied", async () => {
     const queue = { topic: "mails", group: "send" };
     const status = () => api("groups/mails/send");

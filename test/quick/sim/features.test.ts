@@ -70,6 +70,7 @@ const DRAWS: Record<string, number> = {
   manyTopics: cluster.ends,
   positionOrigins: listeners.live,
   lossyQueues: cluster.queues,
+  rereadingQueues: cluster.queues,
   packedRecordsBound: cluster.bucket,
   // Only `ayder repair` writes it, for a stopped node. Every seed of its property test repairs.
   repairs: 1,

@@ -1,5 +1,6 @@
 // Work queues with a job in each state.
 
+import { strictEqual } from "node:assert";
 import { HOUR_MS, pick, type Session } from "../session.ts";
 import type { Part } from "./part.ts";
 
@@ -65,7 +66,9 @@ export const queue: Part<string> = {
   async use(node, topic, held) {
     const ready = await leaseJobs(node, topic);
     const settled = await node.ask("/broker/settle", { topic, group, ack: [held] });
+    const listed = node.since("0.10.0") && (await node.ask(`${pathOf(topic)}/jobs?state=dead`));
     const { redriven } = await node.ask("/broker/redrive", { from: `${topic}.dead` });
+    if (listed) strictEqual(listed.jobs.length, redriven);
     const values = (await leaseJobs(node, topic)).map(({ value }) => value);
     return { ready, settled, redriven, values };
   },

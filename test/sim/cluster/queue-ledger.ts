@@ -314,16 +314,13 @@ export class QueueLedger {
     if (isExtended && spanMs === limitMs) this.counts.cutShort += 1;
   }
 
-  /** Takes a job's letter of the queue itself, or else one of a deleted queue, which the topic's other queues inherit. */
+  /** Takes a job's letter that names the queue. */
   #takeLetter(
     job: string,
     group: string,
     fits: (letter: Letter) => boolean = () => true,
   ): Letter | undefined {
-    const letters = this.#letters.filter((letter) => letter.job === job && fits(letter));
-    const taken =
-      letters.find((letter) => letter.group === group) ??
-      letters.find(({ queue }) => queue?.topic.isAlive !== true || !this.#queues.has(queue.id));
+    const taken = this.#letters.find((one) => one.job === job && one.group === group && fits(one));
     if (taken !== undefined) this.#letters.splice(this.#letters.indexOf(taken), 1);
     return taken;
   }
@@ -332,10 +329,7 @@ export class QueueLedger {
   copied(topic: LedgerTopic, copy: Omit<LedgerRecord, "timeMs">): void {
     const job = jobOf(topic.name, copy);
     const isGone = ({ queue, partition, offset }: Letter): boolean => {
-      const { floor = 0, records } = topic.partitions[partition] ?? {};
-      // An heir cannot have a record that is itself a copy for the deleted queue.
-      const isForOther = (records?.[offset]?.copiedFor ?? copy.copiedFor) !== copy.copiedFor;
-      return queue?.topic !== topic || offset < floor || isForOther;
+      return queue?.topic !== topic || offset < (topic.partitions[partition]?.floor ?? 0);
     };
     const letter = this.#takeLetter(job, copy.copiedFor ?? "", isGone);
     claim(

@@ -6,26 +6,26 @@
 // - Below the queue's position, a job is tracked, counted in its key's backlog, dead or settled.
 // - From the position on, jobs are unread. The leader's `UnreadIndex` knows which of them are
 //   delayed, and a cancel mark shows that one is settled.
-// - With a dead-letter topic, the dead jobs are the letters that name this queue and that no
-//   redrive has passed.
+// - With a dead-letter topic, the dead jobs are the waiting letters that the queue owns
+//   (`letter-owners.ts`).
 //
 // `unsettled` and `dead` do one step of a listing, and return where the next one starts. A step can
 // find no job, because its budget has ended. `lens` gives the same knowledge as a filter to a
 // caller that reads the topic itself. A damaged record counts as missing, so it hides no other job.
 
-import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import type { DeadJob } from "../../../base/model/dead-job.ts";
 import { type PackedHeaders, packedHeadersOf } from "../../../base/model/packed-headers.ts";
-import { REDRIVE_GROUP, REDRIVEN_QUEUE, type TrackedJob } from "../../../base/model/queue.ts";
+import type { TrackedJob } from "../../../base/model/queue.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { type Budget, newestFirst, type Queue, type Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { failureOf, originOf } from "./letter-headers.ts";
+import { failureOf, type Origin, originOf } from "./letter-headers.ts";
+import { firstLetterOf, isMarked, ownerOf } from "./letter-owners.ts";
 import { copiesOf, type ReadRecords, type RecordRange, type TimedRecord } from "./record-range.ts";
 import type { UnreadIndex } from "./unread-index.ts";
 import { describeAll, describe as describeRecord, type UnreadRecord } from "./unread-record.ts";
@@ -66,8 +66,19 @@ export type Job = JobMetadata & { readonly record: TimedRecord | undefined };
 export interface FoundJobs {
   readonly jobs: readonly Job[];
   readonly next: PartitionOffset | undefined;
+}
+
+/** One step through the waiting letters of a dead-letter topic: those that have a queue. */
+export interface WaitingLetters {
+  readonly letters: readonly {
+    readonly queue: Queue;
+    readonly letter: PartitionOffset;
+    readonly origin: Origin;
+    readonly record: TimedRecord;
+  }[];
+  readonly next: PartitionOffset | undefined;
   /** Number of letters that the step has passed because they are damaged, or were just deleted. */
-  readonly unreadable?: number;
+  readonly unreadable: number;
 }
 
 /** One step of a search. The places of dead jobs are those of their letters. */
@@ -115,8 +126,6 @@ export function keptJobsOf(
     job.offset >= (startOffset[job.partition] ?? 0) && (!after || compare(after, job) < 0);
   return queue.dead.all().filter(isListed).sort(compare);
 }
-
-const REDRIVE = encodeText(REDRIVE_GROUP);
 
 /** Searches the jobs of work queues on the leader. */
 export class JobSearch {
@@ -227,21 +236,29 @@ export class JobSearch {
     };
   }
 
-  /** Finds the next letters of a queue that a redrive has neither brought back nor skipped. */
+  /** Finds the next dead jobs of a queue that are letters. */
   dead(queue: Queue, from: PartitionOffset): Promise<FoundJobs> {
-    const { state } = this.#replica;
-    const topic = state.byName(queue.settings.deadLetter);
-    const partitions = topic?.mode === "sealed" ? topic.partitions : 0;
-    for (
-      let { partition, offset } = from;
-      topic && partition < partitions;
-      partition++, offset = 0
-    ) {
+    const topic = this.#replica.state.byName(queue.settings.deadLetter);
+    if (topic?.mode !== "sealed") return Promise.resolve({ jobs: [], next: undefined });
+    return this.waiting(topic, from).then(({ letters, next }) => ({
+      jobs: letters
+        .filter((one) => one.queue === queue)
+        .map(({ letter, origin, record }) => ({
+          ...deadJobOf(letter, origin, record.headers),
+          record,
+        })),
+      next,
+    }));
+  }
+
+  /** Finds the next waiting letters of a dead-letter topic. */
+  waiting(topic: Topic, from: PartitionOffset): Promise<WaitingLetters> {
+    for (let { partition, offset } = from; partition < topic.partitions; partition++, offset = 0) {
       const first = Math.max(offset, this.#firstLetter(topic, partition));
       if (first < (topic.nextOffset[partition] ?? 0))
-        return this.#letters(queue, topic, { partition, offset: first });
+        return this.#letters(topic, { partition, offset: first });
     }
-    return Promise.resolve({ jobs: [], next: undefined });
+    return Promise.resolve({ letters: [], next: undefined, unreadable: 0 });
   }
 
   /** The job at a place, in any state. */
@@ -333,8 +350,7 @@ export class JobSearch {
   }
 
   #firstLetter(topic: Topic, partition: number): number {
-    const passed = this.#replica.state.groups.get(topic.id, partition, REDRIVE) + 1;
-    return Math.max(passed, topic.startOffset[partition] ?? 0);
+    return firstLetterOf(this.#replica.state, topic, partition);
   }
 
   #deadJob(
@@ -353,31 +369,34 @@ export class JobSearch {
     letter: PartitionOffset,
     headers: PackedHeaders,
   ): JobMetadata | undefined {
-    const origin = originOf(headers);
-    if (origin?.topic !== queue.topicName || origin.group !== queue.group) return undefined;
-    const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.tracked;
-    if (marks?.find(letter.partition, letter.offset) !== undefined) return undefined;
-    const { attempts, reason, stackTrace } = failureOf(headers);
-    return {
-      partition: origin.partition,
-      offset: origin.offset,
-      attempts,
-      reason,
-      stackTrace,
-      letter,
-    };
+    const owned = this.#owned(topic, letter, headers);
+    return owned?.queue === queue ? deadJobOf(letter, owned.origin, headers) : undefined;
   }
 
-  #letters(queue: Queue, topic: Topic, from: PartitionOffset): Promise<FoundJobs> {
+  /** Undefined unless a record is a letter that waits, and has a queue. */
+  #owned(
+    topic: Topic,
+    letter: PartitionOffset,
+    headers: PackedHeaders,
+  ): { readonly queue: Queue; readonly origin: Origin } | undefined {
+    const { state } = this.#replica;
+    const origin = originOf(headers);
+    if (origin === undefined || isMarked(state, topic, letter)) return undefined;
+    const queue = ownerOf(state, topic, origin);
+    return queue && { queue, origin };
+  }
+
+  #letters(topic: Topic, from: PartitionOffset): Promise<WaitingLetters> {
     const { partition } = from;
     return this.#records(topic, from, this.#tuning.queueStepJobsMax).then(
       ({ offsets, records, to }) => {
-        const jobs = records.flatMap(
-          (record, i) =>
-            this.#deadJob(queue, topic, { partition, offset: offsets[i] ?? 0 }, record) ?? [],
-        );
+        const letters = records.flatMap((record, i) => {
+          const letter = { partition, offset: offsets[i] ?? 0 };
+          const owned = this.#owned(topic, letter, record.headers);
+          return owned === undefined ? [] : { ...owned, letter, record };
+        });
         const offset = Math.max(from.offset + 1, to);
-        return { jobs, next: { partition, offset }, unreadable: offset - to };
+        return { letters, next: { partition, offset }, unreadable: offset - to };
       },
     );
   }
@@ -414,6 +433,12 @@ export class JobSearch {
     });
   }
 }
+
+const deadJobOf = (
+  letter: PartitionOffset,
+  { partition, offset }: Origin,
+  headers: PackedHeaders,
+): JobMetadata => ({ partition, offset, ...failureOf(headers), letter });
 
 const settledEndOf = (queue: Queue, partition: number): number =>
   queue.cancelMarks

@@ -16,6 +16,7 @@ import {
 } from "../../../base/model/queue.ts";
 import { numberHeader, type RecordCursor } from "../../../base/model/record.ts";
 import type { Queue } from "../../topics/mod.ts";
+import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { TimedRecord } from "./record-range.ts";
 
 /** Where a dead letter says that it came from. Any writer of the dead-letter topic can say so. */
@@ -56,15 +57,36 @@ const placeOf = (queue: Queue, partition: number): string => `${queue.topicName}
 const isTaken = (name: string): boolean =>
   ORIGIN.includes(name) || DELAYS.includes(name) || name.startsWith(KEPT);
 
+/** What identifies the job of a record, through all its letters and copies. */
+function firstRecordOf(
+  queue: Queue,
+  { partition, offset }: PartitionOffset,
+  { headers, timestampMs }: TimedRecord,
+): string {
+  const [to, at, from] = headerTexts(headers, [COPY_TO, COPY_OFFSET, COPY_FROM]);
+  const isCopy = at === `${offset}` && to === placeOf(queue, partition) + queue.group;
+  return (isCopy && from) || `${partition}/${offset}/${timestampMs}`;
+}
+
+/** Whether a letter was written for the record at its origin, and not for that of an earlier topic. Undefined if it does not say. */
+export function isLetterOf(
+  letter: PackedHeaders,
+  queue: Queue,
+  origin: Origin,
+  record: TimedRecord,
+): boolean | undefined {
+  const [first] = headerTexts(letter, [FIRST_RECORD]);
+  return first === undefined ? undefined : first === firstRecordOf(queue, origin, record);
+}
+
 /** How the headers of a job become those of its dead letter. */
 export function letterHeaders(
   queue: Queue,
-  { partition, offset, attempts }: TrackedJob,
-  { headers, timestampMs }: TimedRecord,
+  job: TrackedJob,
+  record: TimedRecord,
   { reason, stackTrace }: JobFailure,
 ): HeaderEdit {
-  const [to, at, from] = headerTexts(headers, [COPY_TO, COPY_OFFSET, COPY_FROM]);
-  const isCopy = at === `${offset}` && to === placeOf(queue, partition) + queue.group;
+  const { partition, offset, attempts } = job;
   const origin = [
     queue.topicName,
     partition,
@@ -72,7 +94,7 @@ export function letterHeaders(
     queue.group,
     attempts,
     reason.slice(0, REASON_CHARS_MAX),
-    (isCopy && from) || `${partition}/${offset}/${timestampMs}`,
+    firstRecordOf(queue, job, record),
     ...(stackTrace ? [stackTrace.slice(0, REASON_CHARS_MAX)] : []),
   ];
   return {

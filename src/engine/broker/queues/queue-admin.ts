@@ -3,12 +3,14 @@
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { QueueSettings } from "../../../base/model/queue.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { Replica, Term } from "../../replica/mod.ts";
 import { noSuchPartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
+import type { PartitionOffset } from "../groups/group-changes.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { Discard, Discarded, Unsettled, Unwanted } from "./discard.ts";
+import type { FoundJobs, JobSearch } from "./job-search.ts";
 import type { KeptJobs } from "./kept-jobs.ts";
 import { withPause } from "./pauses.ts";
 import type { QueueChanges } from "./queue-changes.ts";
@@ -38,6 +40,7 @@ interface Dependencies {
   readonly controls: Pick<Controls, "submit">;
   readonly discard: Discard;
   readonly redrive: Redrive;
+  readonly search: JobSearch;
   readonly kept: KeptJobs;
   readonly changes: QueueChanges;
   readonly find: (topic: string, group: string) => Found;
@@ -107,22 +110,61 @@ export class QueueAdmin {
 
   /** Takes the dead jobs that a queue keeps, and then its dead letters. It has both if its settings have changed. */
   #takeDead(queue: Queue, request: JobsRequest, isReviving: boolean): Outcome<Redriven> {
-    const { kept, redrive } = this.#deps;
-    const { topic, group, key, place, max } = request;
+    const { kept } = this.#deps;
+    const { place, max } = request;
     const { deadLetter } = queue.settings;
     const refusal = deadLetter === "" ? undefined : request.refusalOf(deadLetter);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
     return kept.take(queue, request, isReviving).then((taken) => {
       if (!taken.ok) return taken;
       const { count, more } = taken.value;
-      if (deadLetter === "" || more)
-        return succeed({ redriven: count, copied: 0, skipped: 0, more });
-      const letters = { topic: deadLetter, max: max - count, only: { topic, group, key, place } };
-      const how = { mayWrite: () => true, isDiscarding: !isReviving };
-      return redrive.run({ ...letters, ...how }).then((done) => {
-        if (!done.ok) return done;
-        return succeed({ ...done.value, redriven: count + done.value.redriven });
-      });
+      const ofKept = { redriven: count, copied: 0, skipped: 0, more };
+      if (deadLetter === "" || more || (place !== undefined && count > 0)) return succeed(ofKept);
+      return this.#takeLetters(queue, { ...request, max: max - count }, isReviving).then((done) =>
+        done.ok ? succeed({ ...done.value, redriven: count + done.value.redriven }) : done,
+      );
     });
+  }
+
+  #takeLetters(queue: Queue, request: JobsRequest, isReviving: boolean): Outcome<Redriven> {
+    const { redrive, replica } = this.#deps;
+    const { topic, group, key, place, max } = request;
+    const take = (letter?: PartitionOffset): Outcome<Redriven> =>
+      redrive.run({
+        topic: queue.settings.deadLetter,
+        only: { topic, group, key, letter },
+        action: isReviving ? "retry" : "discard",
+        max,
+        mayWrite: () => true,
+      });
+    if (place === undefined) return take();
+    const term = replica.leadership.term();
+    return term.outcomeOf(
+      this.#letterAt(queue, place, term).then((letter) =>
+        letter ? take(letter) : succeed({ redriven: 0, copied: 0, skipped: 0, more: false }),
+      ),
+    );
+  }
+
+  /** A place names one job. Each new topic of a name uses its places again, so that job is the one which died there last. */
+  async #letterAt(
+    queue: Queue,
+    place: PartitionOffset,
+    term: Term,
+  ): Promise<PartitionOffset | undefined> {
+    let newest: PartitionOffset | undefined;
+    let newestMs = 0;
+    for (let from: PartitionOffset | undefined = { partition: 0, offset: 0 }; from; ) {
+      const { jobs, next }: FoundJobs = await term.after(this.#deps.search.dead(queue, from));
+      for (const { partition, offset, letter, record } of jobs) {
+        const diedMs = record?.timestampMs ?? 0;
+        if (partition !== place.partition || offset !== place.offset || diedMs < newestMs) continue;
+        newest = letter;
+        newestMs = diedMs;
+      }
+      from = next;
+      await term.settled();
+    }
+    return newest;
   }
 }

@@ -27,6 +27,7 @@ import {
   type MayUse,
   sparing,
 } from "./dead-letter-topic.ts";
+import { hasWaitingLetters } from "./letter-owners.ts";
 
 /** A request to make a consumer group a work queue, or to change the queue's settings. */
 export interface QueueRequest {
@@ -133,7 +134,11 @@ export class QueueSetup {
     return this.#controls.submit(() => {
       const planned = this.plan(request);
       if (!planned.ok) return { answer: planned };
-      const { topic, known, settings } = planned.value;
+      const { topic, known } = planned.value;
+      const isRereading = known === undefined && from === "earliest";
+      const settings = isRereading
+        ? this.#rereading(planned.value.settings)
+        : planned.value.settings;
       const queueId = known?.id ?? state.topicIdMax + 1;
       const set = { kind: "queueSet", queueId, topicId: topic.id, group, settings } as const;
       // Records that were deleted before a queue existed are not among its lost jobs.
@@ -156,6 +161,16 @@ export class QueueSetup {
         outcome: () => succeed({ isNew: known === undefined, settings }),
       };
     }, topicName);
+  }
+
+  /** The settings of a new queue that begins at the earliest record, and so may overtake the letters of an earlier one. */
+  #rereading(settings: QueueSettings): QueueSettings {
+    const { state, writes } = this.#replica;
+    const letters = state.byName(settings.deadLetter);
+    const mayOvertake = letters !== undefined && hasWaitingLetters(state, letters);
+    return mayOvertake && state.featureLevel >= FEATURE.rereadingQueues
+      ? { ...settings, rereadsBeforeMs: writes.entryMs }
+      : settings;
   }
 
   /** Returns a refusal if a topic cannot have a work queue with the given settings; otherwise undefined. */

@@ -4,9 +4,9 @@ import type { Replica } from "../../replica/mod.ts";
 import { type Queue, recordCountOf, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { DeadLetters, DeadLetterTrouble } from "./dead-letters.ts";
-import type { DeletedLetters } from "./deleted-letters.ts";
 import { type Retained, RetainedJobs } from "./job-retention.ts";
 import type { Totals } from "./job-totals.ts";
+import type { LetterCounts } from "./letter-counts.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { JobCounts, QueueCounts } from "./queue-counts.ts";
 import type { WaitingWorkers } from "./waiting-workers.ts";
@@ -41,10 +41,10 @@ interface Dependencies {
   readonly counts: QueueCounts;
   readonly workers: WaitingWorkers;
   readonly deadLetters: DeadLetters;
-  readonly deleted: DeletedLetters;
+  readonly letters: LetterCounts;
 }
 
-/** Number of a queue's dead jobs: those that it keeps, and its letters while it has a dead-letter topic. */
+/** Number of a queue's dead jobs by its replicated counters, which know nothing of deleted letters or those of an earlier queue. */
 export const deadCountOf = (queue: Queue): number =>
   queue.settings.deadLetter === ""
     ? queue.dead.size
@@ -69,11 +69,11 @@ export class QueueStatuses {
   }
 
   of(queue: Queue, topic: Topic): QueueStatus {
-    const { changes, counts, workers, deadLetters, deleted } = this.#deps;
+    const { changes, counts, workers, deadLetters, letters } = this.#deps;
     const isFull = changes.isFull(queue);
     return {
       ...counts.of(queue, topic),
-      dead: deadCountOf(queue) - deleted.of(queue),
+      dead: queue.dead.size + letters.of(queue),
       deadTotal: queue.total("deadCount"),
       lost: queue.total("lostCount"),
       deadKept: queue.dead.size,

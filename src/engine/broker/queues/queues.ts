@@ -40,7 +40,6 @@ import type { TopicChanges } from "../topic-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Cancellations } from "./cancellations.ts";
 import { DeadLetters } from "./dead-letters.ts";
-import { DeletedLetters } from "./deleted-letters.ts";
 import { Discard } from "./discard.ts";
 import { FiringRetries } from "./firing-retries.ts";
 import { HandOut } from "./hand-out.ts";
@@ -62,7 +61,9 @@ import { type DeadLimit, KeptJobs } from "./kept-jobs.ts";
 import { KeyBacklogs } from "./key-backlog.ts";
 import { LeaseGrace } from "./lease-grace.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
+import { LetterCounts } from "./letter-counts.ts";
 import { Merging } from "./merging.ts";
+import { OvertakenLetters } from "./overtaken-letters.ts";
 import { QueueAdmin } from "./queue-admin.ts";
 import { QueueChanges } from "./queue-changes.ts";
 import { QueueCounts } from "./queue-counts.ts";
@@ -123,7 +124,8 @@ export class Queues {
   readonly #redrive: Redrive;
   readonly #search: JobSearch;
   readonly #kept: KeptJobs;
-  readonly #deleted: DeletedLetters;
+  readonly #letters: LetterCounts;
+  readonly #overtaken: OvertakenLetters;
   readonly #unused: UnusedLetters;
   readonly #setup: QueueSetup;
 
@@ -162,14 +164,19 @@ export class Queues {
       { replica, wakeups, changes, backlogs, cancellations, kept, grace },
       tuning,
     );
-    this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
+    this.#redrive = new Redrive(
+      { replica, controls, groupCommits, changes, read, rules, wakeups },
+      tuning,
+    );
     this.#search = new JobSearch(replica, read, tuning);
     const watched = { replica, counts: this.#counts, workers: this.#workers, search: this.#search };
     this.stalls = new Stalls(watched, tuning);
-    const deleted = new DeletedLetters(replica, this.#search);
-    this.#deleted = deleted;
+    const dead = { replica, search: this.#search, redrive: this.#redrive };
+    const letters = new LetterCounts(dead, tuning);
+    this.#letters = letters;
+    this.#overtaken = new OvertakenLetters(replica, this.#redrive, tuning);
     this.#unused = new UnusedLetters(replica, controls, tuning);
-    this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, deleted }, tuning);
+    this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, letters }, tuning);
     this.firingRetries = new FiringRetries(replica, changes, grace);
     this.#settling = new Settling(replica, this.#changes, deadLetters, grace);
     const discard = new Discard(
@@ -177,10 +184,7 @@ export class Queues {
       tuning,
     );
     const find = this.#find.bind(this);
-    this.admin = new QueueAdmin(
-      { replica, controls, discard, redrive: this.#redrive, kept, changes, find },
-      tuning,
-    );
+    this.admin = new QueueAdmin({ ...dead, controls, discard, kept, changes, find }, tuning);
     replica.leadership.onEnd(() => this.#drop());
   }
 
@@ -272,12 +276,7 @@ export class Queues {
 
   /** Gives dead letters back to the queues in which they died. */
   resend(request: RedriveRequest): Promise<Result<Redriven, Refusal>> {
-    return this.#redrive.run(request).finally(() => {
-      // The marks of the letters that it has passed can go.
-      const { state } = this.#replica;
-      for (const queue of state.queues.ofTopic(state.byName(request.topic)?.id ?? 0))
-        this.#wakeups.wake(queue);
-    });
+    return this.#redrive.run(request);
   }
 
   /** Notes that the entry being applied has changed a topic, and may have deleted records. */
@@ -333,7 +332,8 @@ export class Queues {
   /** Does a step of the work that makes a queue's counts exact. Returns whether more is to do, or a promise if it reads from the disk. */
   count(topic: string, group: string): boolean | Promise<void> {
     const found = this.#find(topic, group);
-    return found.ok && this.#counts.step(found.value.queue);
+    if (!found.ok) return false;
+    return this.#letters.step(found.value.queue) || this.#counts.step(found.value.queue);
   }
 
   /** Bytes of memory that the jobs of all work queues take. */
@@ -508,6 +508,7 @@ export class Queues {
     else if (this.#replica.isLeading) {
       this.#sweeper.note(queue);
       this.#counts.note(queue);
+      this.#overtaken.note(queue);
     }
   };
 
@@ -525,7 +526,8 @@ export class Queues {
     this.#workers.refuseIfClosed();
     this.#sweeper.tick();
     this.#kept.tick();
-    this.#deleted.tick();
+    this.#letters.tick();
+    this.#overtaken.tick();
     this.#unused.tick();
     this.#counts.tick();
     this.#replica.state.queues.sweep(this.#tuning.queueStepJobsMax);

@@ -11,6 +11,9 @@
 // For example, a redrive of only letter 2 of the letters 0 to 3 marks 2. A later redrive of all
 // letters sends 0 and 1, passes 2, and sends 3.
 //
+// A letter without a queue is left out too, so that it is there if the queue is created again. Only
+// a discard takes it.
+//
 // Redrives of one topic take turns step by step, and each step waits until the earlier progress is
 // applied. A run ends with the letters that a partition had when the run reached it, so a job that
 // dies again cannot keep it going.
@@ -19,7 +22,7 @@ import { encodeText } from "../../../base/lib/codecs/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
-import type { Refusal } from "../../../base/model/errors.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { causeOf, comparedOf } from "../../../base/model/failure-cause.ts";
 import { headerTexts, type PackedRecord } from "../../../base/model/packed-headers.ts";
 import {
@@ -38,14 +41,18 @@ import {
   type Topic,
 } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
+import type { PartitionOffset } from "../groups/group-changes.ts";
 import { GroupCommits } from "../groups/group-commits.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { TOO_MANY } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import type { Companion } from "./dead-letters.ts";
 import { type Origin, originOf } from "./letter-headers.ts";
-import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
-import { copiesOf, type ReadRecords, type RecordRange } from "./record-range.ts";
+import { firstLetterOf, isMarked, ownerOf } from "./letter-owners.ts";
+import type { QueueChanges } from "./queue-changes.ts";
+import { copiesOf, type ReadRecords, type RecordRange, type TimedRecord } from "./record-range.ts";
 import { Revival, type Revived } from "./revival.ts";
+import type { Wakeups } from "./wakeups.ts";
 
 const GROUP = encodeText(REDRIVE_GROUP);
 /** Bytes that the progress past one letter takes in a log entry. */
@@ -71,8 +78,8 @@ export interface LetterFilter {
   readonly lastOffset?: number | undefined;
   readonly header?: { readonly name: string; readonly value: string } | undefined;
   readonly cause?: string | undefined;
-  /** The place of the job in its own topic. */
-  readonly place?: Pick<Origin, "partition" | "offset"> | undefined;
+  /** One letter. Unlike with `offset`, the redrive reads those before it, and frees the marks that it passes. */
+  readonly letter?: PartitionOffset | undefined;
 }
 
 /** A request to give dead letters back to their queues (a redrive). */
@@ -81,8 +88,11 @@ export interface RedriveRequest {
   readonly topic: string;
   readonly max: number;
   readonly only?: LetterFilter;
-  /** If set, the letters count as sent, and their jobs do not come back. */
-  readonly isDiscarding?: boolean;
+  /**
+   * `retry`, the default, brings the jobs back, and `discard` does not. `takeOvertaken` passes the letters whose jobs the
+   * queue has got by itself. It counts them as skipped, and also those that the queue will get.
+   */
+  readonly action?: "retry" | "discard" | "takeOvertaken";
   /** Whether the client that requests the redrive may write to a topic. */
   readonly mayWrite: (queue: { readonly topic: string; readonly group: string }) => boolean;
 }
@@ -92,7 +102,7 @@ export interface Redriven {
   redriven: number;
   /** How many of the redriven jobs were appended to their topic again, because their records were gone. */
   copied: number;
-  /** Number of records that are damaged, are no letters of a queue that names this topic, or are beyond the client's rights. */
+  /** Number of records that are damaged, are no letters, have no queue, are beyond the client's rights, or whose jobs the queue has anyway. */
   skipped: number;
   /** Whether the redrive stopped at its limit before the last letter. */
   more: boolean;
@@ -114,6 +124,12 @@ interface Run {
   hasGap: boolean;
 }
 
+/**
+ * What a run does with a record. `ignore` and `leave` keep it for a later run, and the latter counts it as skipped. `pass`
+ * skips it for good.
+ */
+type Verdict = "ignore" | "leave" | "pass" | "take";
+
 type Outcome = Promise<Result<Redriven, Refusal>>;
 
 /** What redrives depend on. */
@@ -124,6 +140,7 @@ interface RedriveDependencies {
   readonly changes: QueueChanges;
   readonly read: ReadRecords;
   readonly rules: RecordRules;
+  readonly wakeups: Pick<Wakeups, "wake">;
 }
 
 /** Runs redrives. Those of one dead-letter topic take turns, step by step. */
@@ -133,6 +150,7 @@ export class Redrive {
   readonly #revival: Revival;
   /** Resolves when the last step that waits for a dead-letter topic has ended. */
   readonly #lastSteps = new WeakMap<Topic, Promise<unknown>>();
+  readonly #steps = new WeakMap<Topic, number>();
   /** Number of redrives that are running, or have changes that are not applied yet. */
   running = 0;
 
@@ -164,7 +182,20 @@ export class Redrive {
     const run: Run = { request, from, term, result, left: request.max, ...place };
     return term.outcomeOf(this.#run(run)).finally(() => {
       this.running -= 1;
+      this.#countStep(from);
+      // The marks of the letters that it has passed can go.
+      const marks = this.#marksOf(run);
+      if (marks !== undefined) this.#deps.wakeups.wake(marks);
     });
+  }
+
+  /** A number that grows whenever a redrive may have taken letters of a topic. */
+  stepsOf(letters: Topic): number {
+    return this.#steps.get(letters) ?? 0;
+  }
+
+  #countStep(letters: Topic): void {
+    this.#steps.set(letters, this.stepsOf(letters) + 1);
   }
 
   async #run(run: Run): Outcome {
@@ -186,26 +217,22 @@ export class Redrive {
   async #step(run: Run): Promise<Refusal | undefined> {
     const { term } = run;
     await term.settled();
+    this.#countStep(run.from);
     return this.#findLetters(run) ? this.#sendSome(run) : undefined;
-  }
-
-  /** The first letter of a partition that neither a redrive nor retention has passed. */
-  #firstLetter({ id, startOffset }: Topic, partition: number): number {
-    const passed = this.#deps.groupCommits.committed(id, partition, GROUP) + 1;
-    return Math.max(passed, startOffset[partition] ?? 0);
   }
 
   /** Moves on to the next partition that has letters. Returns false after the last. */
   #findLetters(run: Run): boolean {
     const { from } = run;
     const { only = {} } = run.request;
+    const { state } = this.#deps.replica;
     if (run.offset < run.endOffset)
-      run.offset = Math.max(run.offset, this.#firstLetter(from, run.partition));
+      run.offset = Math.max(run.offset, firstLetterOf(state, from, run.partition));
     while (run.offset >= run.endOffset) {
       const partition = ++run.partition;
       if (partition >= from.partitions) return false;
       if ((only.partition ?? partition) !== partition) continue;
-      const first = this.#firstLetter(from, partition);
+      const first = firstLetterOf(state, from, partition);
       run.offset = Math.max(first, only.offset ?? 0);
       run.endOffset = Math.min(
         from.nextOffset[partition] ?? 0,
@@ -217,7 +244,7 @@ export class Redrive {
   }
 
   /** The next letters. None if they are damaged or deleted. */
-  async #read(run: Run): Promise<RecordRange<PackedRecord>> {
+  async #read(run: Run): Promise<RecordRange<TimedRecord>> {
     const { from, partition, offset } = run;
     const maxRecords = Math.min(this.#tuning.queueStepJobsMax, run.endOffset - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
@@ -243,51 +270,96 @@ export class Redrive {
     for (const [i, letter] of records.entries()) {
       if (this.#refusal(run) !== undefined) break;
       run.offset = offsets[i] ?? 0;
-      const origin = originOf(letter.headers);
-      const queue = origin && this.#revival.queueOf(origin, run.from);
-      const marks = this.#marksOf(run);
-      if (marks?.tracked.find(run.partition, run.offset) !== undefined) {
+      if (isMarked(this.#deps.replica.state, run.from, run)) {
         this.#passMarked(run);
         continue;
       }
-      const isWanted = matches(run.request.only, letter, origin, queue);
-      const mayBeSent =
-        queue === undefined || run.request.mayWrite({ topic: queue.topicName, group: queue.group });
-      if (!isWanted || !mayBeSent) {
-        if (isWanted) run.result.skipped += 1;
-        run.hasGap = true;
-        run.offset += 1;
+      const origin = originOf(letter.headers);
+      const verdict = await term.after(this.#judge(run, letter, origin));
+      if (this.#refusal(run) !== undefined) break;
+      if (verdict === "ignore" || verdict === "leave") {
+        this.#leave(run, verdict);
         continue;
       }
       run.result.more = run.left === 0;
       if (run.result.more) return undefined;
+      const marks = this.#marksOf(run);
       if (run.hasGap && marks === undefined) {
         const made = await term.after(this.#createMarks(run));
         return made.ok ? undefined : made.error;
       }
-      if (marks !== undefined && run.hasGap && !this.#revival.hasRoom(marks)) return QUEUES_FULL;
-      if (origin === undefined || queue === undefined) {
-        this.#count(run, "skipped");
-        continue;
+      if (marks !== undefined && run.hasGap && !this.#revival.hasRoom(marks))
+        return tooManyMarks(run.from);
+      if (verdict === "pass" || origin === undefined) this.#count(run, "skipped");
+      else if (run.request.action === "discard") this.#discard(run, origin);
+      else {
+        const refusal = await term.after(this.#revive(run, letter, origin));
+        if (refusal !== undefined) return refusal;
       }
-      const progress = { bytes: PROGRESS_RESERVED_BYTES, write: () => this.#addProgress(run) };
-      if (run.request.isDiscarding) {
-        this.#revival.discard(queue, origin, progress);
-        this.#deps.changes.totals.of(queue).discarded += 1;
-        this.#count(run, "discarded");
-        continue;
-      }
-      const isStored = await term.after(this.#revival.isStored(letter, origin, queue));
-      if (this.#refusal(run) !== undefined) break;
-      const revived =
-        this.#revival.queueOf(origin, run.from) === queue
-          ? this.#revival.revive({ letter, origin, queue, isStored }, progress)
-          : succeed("skipped" as const);
-      if (!revived.ok) return revived.error;
-      this.#count(run, revived.value);
     }
     run.offset = to;
     return this.#refusal(run);
+  }
+
+  async #judge(run: Run, letter: TimedRecord, origin: Origin | undefined): Promise<Verdict> {
+    const { term, request } = run;
+    const { only, action = "retry", mayWrite } = request;
+    if (!matches(only, run, letter, origin)) return "ignore";
+    if (origin === undefined) return "pass";
+    if (!mayWrite(origin)) return "leave";
+    if (action === "discard") return "take";
+    const queue = this.#ownerOf(run, origin);
+    if (queue === undefined) return "leave";
+    if (action === "retry") return "take";
+    if (!isInherited(letter, queue)) return "ignore";
+    if (isAhead(origin, queue)) return "leave";
+    return (await term.after(this.#revival.isStored(letter, origin, queue))) ? "pass" : "ignore";
+  }
+
+  #ownerOf({ from }: Run, origin: Origin): Queue | undefined {
+    return ownerOf(this.#deps.replica.state, from, origin);
+  }
+
+  #leave(run: Run, verdict: "ignore" | "leave"): void {
+    if (verdict === "leave") run.result.skipped += 1;
+    run.hasGap = true;
+    run.offset += 1;
+  }
+
+  #discard(run: Run, origin: Origin): void {
+    const queue = this.#ownerOf(run, origin);
+    const progress = this.#progressOf(run);
+    if (queue === undefined) this.#deps.replica.writes.together(progress.bytes, progress.write);
+    else {
+      this.#revival.discard(queue, origin, progress);
+      this.#deps.changes.totals.of(queue).discarded += 1;
+    }
+    this.#count(run, "discarded");
+  }
+
+  /** Resolves with the refusal that ends the redrive, if there is one. */
+  async #revive(run: Run, letter: TimedRecord, origin: Origin): Promise<Refusal | undefined> {
+    const { term } = run;
+    const queue = this.#ownerOf(run, origin);
+    const isStored = queue && (await term.after(this.#revival.isStored(letter, origin, queue)));
+    const refusal = this.#refusal(run);
+    if (refusal !== undefined) return refusal;
+    if (queue === undefined || this.#ownerOf(run, origin) !== queue) {
+      this.#leave(run, "leave");
+      return undefined;
+    }
+    if (isStored && isInherited(letter, queue) && !isAhead(origin, queue)) {
+      this.#count(run, "skipped");
+      return undefined;
+    }
+    const believed = { letter, origin, queue, isStored: isStored === true };
+    const revived = this.#revival.revive(believed, this.#progressOf(run));
+    if (revived.ok) this.#count(run, revived.value);
+    return revived.ok ? undefined : revived.error;
+  }
+
+  #progressOf(run: Run): Companion {
+    return { bytes: PROGRESS_RESERVED_BYTES, write: () => this.#addProgress(run) };
   }
 
   #refusal({ from, term }: Run): Refusal | undefined {
@@ -341,20 +413,33 @@ export class Redrive {
   }
 }
 
+/** Whether a letter is older than a queue that may overtake it. The log's clock can stand still, so equal times do not count. */
+const isInherited = (letter: TimedRecord, { settings }: Queue): boolean =>
+  letter.timestampMs < (settings.rereadsBeforeMs ?? 0);
+
+const isAhead = ({ partition, offset }: Origin, queue: Queue): boolean =>
+  offset >= queue.nextOf(partition);
+
+const tooManyMarks = ({ name }: Topic): Refusal =>
+  refuse(
+    "limit_exceeded",
+    `The work queues cannot note more letters of ${name} that are taken out of turn. Redrive or discard its oldest letters first, also those without a queue`,
+  );
+
 function matches(
-  { topic, group, key, place, header, cause }: LetterFilter = {},
+  { topic, group, key, letter: wanted, header, cause }: LetterFilter = {},
+  place: PartitionOffset,
   letter: PackedRecord,
   origin: Origin | undefined,
-  queue: Queue | undefined,
 ): boolean {
   const hasKey =
     key === undefined || (letter.key !== undefined && Buffer.compare(key, letter.key) === 0);
   const isOfQueue =
     (topic === undefined || topic === origin?.topic) &&
-    (group === undefined || group === origin?.group || group === queue?.group);
+    (group === undefined || group === origin?.group);
   const isAtPlace =
-    place === undefined ||
-    (place.partition === origin?.partition && place.offset === origin.offset);
+    wanted === undefined ||
+    (wanted.partition === place.partition && wanted.offset === place.offset);
   const textOf = (name: string) => headerTexts(letter.headers, [name])[0];
   const hasHeader = header === undefined || comparedOf(textOf(header.name)) === header.value;
   const hasCause = cause === undefined || causeOf(textOf("reason")) === cause;

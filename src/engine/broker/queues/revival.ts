@@ -1,6 +1,6 @@
 // Gives the job of one dead letter back to the queue in which it died, and to no other reader of its topic.
 //
-// `revive` skips the letter if the queue still has its job, or has cancelled it. If the topic still
+// `revive` skips the letter if the queue has its job in hand, or has cancelled it. If the topic still
 // has the original record, the queue tracks that again. Otherwise a copy is appended, with headers
 // that address it to this queue. The job and the redrive's progress share one log entry.
 
@@ -13,7 +13,7 @@ import type { Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { type Companion, copyRecord } from "./dead-letters.ts";
-import { copyHeaders, isCopyForOther, type Origin } from "./letter-headers.ts";
+import { copyHeaders, isCopyForOther, isLetterOf, type Origin } from "./letter-headers.ts";
 import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
 import { type ReadRecords, readRecord } from "./record-range.ts";
 import { keyHashOf } from "./unread-record.ts";
@@ -44,20 +44,6 @@ export class Revival {
     this.#read = read;
   }
 
-  /**
-   * The queue that a letter names, or its heir if it is deleted: the topic's newest queue with the same dead-letter topic.
-   * Undefined unless that queue names the letter's topic, because anybody can write headers.
-   */
-  queueOf(origin: Origin, deadLetters: Topic): Queue | undefined {
-    const { state } = this.#replica;
-    const topic = state.byName(origin.topic);
-    if (topic === undefined || topic.isBeingDeleted) return undefined;
-    const named = state.queues.byName(topic.id, origin.group);
-    return (named === undefined ? [...state.queues.ofTopic(topic.id)] : [named])
-      .filter(({ settings }) => settings.deadLetter === deadLetters.name)
-      .sort((one, other) => other.id - one.id)[0];
-  }
-
   /** Whether the queue's topic still has a letter's job at its origin. A topic that was created again has other records there. */
   isStored(letter: PackedRecord, origin: Origin, queue: Queue): Promise<boolean> {
     const { partition, offset } = origin;
@@ -70,6 +56,7 @@ export class Revival {
       (record) =>
         record !== undefined &&
         !isCopyForOther(record.headers, queue, origin) &&
+        isLetterOf(letter.headers, queue, origin, record) !== false &&
         record.isNull === letter.isNull &&
         isSame(record.value, letter.value) &&
         isSame(record.key, letter.key),
@@ -97,8 +84,8 @@ export class Revival {
     const isStored = believed.isStored && offset >= (topic.startOffset[partition] ?? 0);
     if (isStored && changes.isMarked(queue, partition, offset)) return succeed("skipped");
     if (isStored && this.#isUnsettled(queue, origin, keyHash)) {
-      if (queue.group === origin.group) return succeed("skipped");
-      // An heir that starts at the earliest record gets the job by itself.
+      if (offset < queue.nextOf(partition)) return succeed("skipped");
+      // A queue that was created again, and has not got this far, gets the job by itself.
       writes.together(progress.bytes, progress.write);
       return succeed("tracked");
     }
@@ -128,8 +115,7 @@ export class Revival {
     return { bytes: QUEUE_ADVANCED_BYTES + progress.bytes, write };
   }
 
-  #uncountDead(queue: Queue, { partition, group }: Origin): void {
-    if (queue.group !== group) return;
+  #uncountDead(queue: Queue, { partition }: Origin): void {
     const changes = this.#changes;
     const counted =
       partition < (this.#replica.state.byId(queue.topicId)?.partitions ?? 0) ? partition : 0;

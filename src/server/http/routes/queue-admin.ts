@@ -70,7 +70,7 @@ const REVIVE: RouteDoc = {
   hasSteps: true,
   summary: "Run the dead jobs of a queue again",
   description:
-    "Gives the queue those that it keeps, and its dead letters: all, or those with a key or a place.",
+    "Gives the queue those that it keeps, and its dead letters: all, those with a key, or the one that died last at a place.",
   body: ReviveBody,
   reply: RedriveReply,
 };

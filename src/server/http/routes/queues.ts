@@ -65,7 +65,7 @@ const REDRIVE: RouteDoc = {
   hasSteps: true,
   summary: "Send dead letters back",
   description:
-    "Gives the jobs of a dead-letter topic back to the queues in which they died, each once. Other readers of their topics do not get them again.",
+    "Gives the jobs of a dead-letter topic back to the queues in which they died, each once. Other readers of their topics do not get them again. A letter whose queue does not exist stays.",
   tag: "queues",
   access: "write",
   body: RedriveBody,
@@ -79,7 +79,7 @@ const DISCARD_DEAD: RouteDoc = {
   id: "discardDead",
   summary: "Discard dead letters",
   description:
-    "Chooses dead letters as a redrive does. Their jobs no longer count as dead, and no redrive brings them back. The records stay in their topic.",
+    "Chooses dead letters as a redrive does, also those without a queue. Their jobs no longer count as dead, and no redrive brings them back. The records stay in their topic.",
   reply: DiscardDeadReply,
 };
 
@@ -134,8 +134,9 @@ async function takeLetters(
   const mayWrite = (queue: QueueName): boolean =>
     groupRefusal(call.grant, queue, "write") === undefined;
   const only = { topic, group, key: key.value, partition, offset, lastOffset, header, cause };
+  const action = isDiscarding ? "discard" : "retry";
   const sent = await services.deadlines.bound(
-    services.broker.queues.resend({ topic: from, max: limit, only, mayWrite, isDiscarding }),
+    services.broker.queues.resend({ topic: from, max: limit, only, mayWrite, action }),
   );
   if (!sent.ok) return sent;
   const { redriven: discarded, skipped, more } = sent.value;

@@ -522,7 +522,7 @@ export const RedriveReply = v.strictObject({
   skipped: v.pipe(
     count,
     v.description(
-      "Records that are damaged, are no letters of a queue that names this dead-letter topic, or belong to a topic that the token does not cover.",
+      "Letters that stay, because they are damaged, have no queue, or have one that the token does not cover. Also records that are no letters, and letters whose jobs the queue has got by itself.",
     ),
   ),
   more: v.pipe(v.boolean(), v.description("Whether `limit` was reached before the last letter.")),

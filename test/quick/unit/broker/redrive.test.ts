@@ -182,7 +182,8 @@ test("a letter is believed only if its queue names the dead-letter topic, and a 
 
   expect(redrive(jobs)).toEqual({ redriven: 1, copied: 0, skipped: 3, more: false });
   expect(node.texts(payments)).toEqual([]);
-  expect(redrive(jobs)).toMatchObject({ redriven: 0, skipped: 0 });
+  // The two letters without a queue stay.
+  expect(redrive(jobs)).toMatchObject({ redriven: 0, skipped: 2 });
 });
 
 test("a redrive of one key, letter or queue leaves the others for later, and no letter is sent twice", () => {
@@ -255,22 +256,118 @@ test("a redriven job waits for the job of its key that a worker has, also after 
   expect(jobs.offsets()).toEqual([0]);
 });
 
+/** The count of the queue's dead jobs, once it is exact. */
+function deadCount(jobs: Jobs): number {
+  const step = () => jobs.node.broker.queues.count(QUEUE.topic, QUEUE.group);
+  for (let more = step(); more !== false; more = step()) jobs.node.wait(Promise.resolve(more));
+  return jobs.status().dead;
+}
+
+function createAgain({ node }: Jobs, from: "earliest" | "latest"): void {
+  node.clock.pass(1);
+  node.good(node.broker.queues.set({ ...QUEUE, settings: { deadLetter: "dead" }, from }));
+}
+
+const ofQueue = (place?) => ({
+  ...QUEUE,
+  key: undefined,
+  place,
+  max: 1000,
+  refusalOf: () => undefined,
+});
+
+test("the letter of a deleted queue goes to no other queue, and outlasts their redrives", () => {
+  const jobs = new Jobs({ deadLetter: "dead" });
+  const { node } = jobs;
+  const other = addQueue(jobs, "jobs", "other", "dead");
+  jobs.put("order");
+  finish(jobs, "ack", other);
+  finish(jobs, "reject");
+  node.good(node.broker.deleteGroup(QUEUE));
+
+  expect(redrive(jobs, other)).toMatchObject({ redriven: 0, skipped: 0 });
+  expect(redrive(jobs)).toMatchObject({ redriven: 0, skipped: 1 });
+  expect(finish(jobs, "ack", other)).toEqual([]);
+
+  createAgain(jobs, "latest");
+  expect(redrive(jobs)).toMatchObject({ redriven: 1, skipped: 0 });
+  expect([finish(jobs, "ack"), finish(jobs, "ack", other)]).toEqual([[0], []]);
+});
+
+test("a discard takes a letter without a queue", () => {
+  const jobs = new Jobs({ deadLetter: "dead" });
+  const { node } = jobs;
+  jobs.put("order");
+  finish(jobs, "reject");
+  node.good(node.broker.deleteGroup(QUEUE));
+
+  const request = { topic: "dead", max: 10, mayWrite: () => true, action: "discard" } as const;
+  expect(node.good(node.broker.queues.resend(request))).toMatchObject({ redriven: 1, skipped: 0 });
+
+  createAgain(jobs, "latest");
+  expect([deadCount(jobs), redrive(jobs).redriven]).toEqual([0, 0]);
+});
+
 test.each(["earliest", "latest"] as const)(
-  "the letter of a deleted queue goes once to the queue that replaces it from the %s job",
+  "a queue that is created again from the %s job counts its letters, and runs each once",
   (from) => {
     const jobs = new Jobs({ deadLetter: "dead" });
-    const { node } = jobs;
-    const other = addQueue(jobs, "jobs", "other");
-    jobs.put("order");
-    finish(jobs, "ack", other);
+    for (const text of ["a", "b", "c"]) jobs.put(text);
     finish(jobs, "reject");
-    node.good(node.broker.deleteGroup(QUEUE));
-    const heir = { topic: "jobs", group: "new" };
-    node.good(node.broker.queues.set({ ...heir, settings: { deadLetter: "dead" }, from }));
+    jobs.node.good(jobs.node.broker.deleteGroup(QUEUE));
+    createAgain(jobs, from);
 
-    expect(redrive(jobs, heir)).toEqual({ redriven: 1, copied: 0, skipped: 0, more: false });
+    expect(deadCount(jobs)).toBe(3);
+    expect(redrive(jobs, QUEUE)).toEqual({ redriven: 3, copied: 0, skipped: 0, more: false });
 
-    expect([finish(jobs, "ack", heir), finish(jobs, "ack", other)]).toEqual([[0], []]);
-    expect(finish(jobs, "ack", heir)).toEqual([]);
+    expect([deadCount(jobs), finish(jobs, "ack"), finish(jobs, "ack")]).toEqual([0, [0, 1, 2], []]);
   },
 );
+
+test.each([0, 2000])(
+  "a job that a new queue has finished by itself is not retried %d ms later",
+  (laterMs) => {
+    const jobs = new Jobs({ deadLetter: "dead" });
+    jobs.put("order");
+    finish(jobs, "reject");
+    jobs.node.good(jobs.node.broker.deleteGroup(QUEUE));
+    createAgain(jobs, "earliest");
+    expect(finish(jobs, "ack")).toEqual([0]);
+    if (laterMs > 0) {
+      jobs.node = jobs.node.crashed();
+      const endMs = jobs.node.broker.now() + laterMs;
+      jobs.node.until(() => jobs.node.broker.now() >= endMs);
+      expect(deadCount(jobs)).toBe(0);
+    }
+
+    expect([redrive(jobs).redriven, finish(jobs, "ack"), deadCount(jobs)]).toEqual([0, [], 0]);
+  },
+);
+
+/** Lets job 0 die in two topics of the same name, with the same value. */
+function twoLettersOfOnePlace(): Jobs {
+  const jobs = new Jobs({ deadLetter: "dead" });
+  const { node } = jobs;
+  jobs.put("order");
+  finish(jobs, "reject");
+  node.good(node.broker.deletions.deleteTopic(node.broker.topic("jobs")!));
+  const topicId = node.topic("jobs");
+  createAgain(jobs, "earliest");
+  node.produce(topicId, "order");
+  finish(jobs, "reject");
+  expect(deadCount(jobs)).toBe(2);
+  return jobs;
+}
+
+test("the letters of two topics that share a place are two jobs", () => {
+  const jobs = twoLettersOfOnePlace();
+  expect(redrive(jobs)).toEqual({ redriven: 2, copied: 1, skipped: 0, more: false });
+  expect(finish(jobs, "ack")).toEqual([0, 1]);
+});
+
+test("a place names only the job that died there last", () => {
+  const jobs = twoLettersOfOnePlace();
+  const request = { ...ofQueue({ partition: 0, offset: 0 }), state: "dead" } as const;
+  expect(jobs.node.good(jobs.node.broker.queues.admin.discard(request)).discarded).toBe(1);
+  expect([deadCount(jobs), redrive(jobs).copied]).toEqual([1, 1]);
+});

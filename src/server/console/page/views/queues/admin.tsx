@@ -64,6 +64,20 @@ const COVERED = {
 export const useMayTakeDead = ({ dead_letter: letters }: Fields): boolean =>
   useMay("write", { name: letters ?? undefined });
 
+interface Place {
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** Chooses one letter of a queue. The place of its job would not do: a new topic of the same name uses it again. */
+export const letterCall = (verb: string, queue: Fields, letter: Place): Call =>
+  withJson(`/broker/${verb}`, {
+    from: queue.dead_letter,
+    topic: queue.topic,
+    group: queue.group,
+    ...letter,
+  });
+
 /** Discards or cancels one job, or the jobs of a key, after a question. */
 export function Discard({
   queue,
@@ -72,9 +86,7 @@ export function Discard({
 }: {
   readonly queue: Fields;
   readonly state: "ready" | "delayed" | "leased" | "dead";
-  readonly which:
-    | { readonly key: string }
-    | { readonly partition: number; readonly offset: number };
+  readonly which: { readonly key: string } | (Place & { readonly letter?: Place | undefined });
 }): VNode | null {
   const mayTakeDead = useMayTakeDead(queue);
   if (shown === "dead" && !mayTakeDead) return null;
@@ -89,7 +101,11 @@ export function Discard({
       label={`${state === "leased" ? "Cancel" : "Discard"} ${"key" in which ? "key" : "job"}`}
       needs="write"
       warning={warning}
-      call={() => adminCall(queue, "discard", { state, ...which, limit: JOBS_MAX })}
+      call={() =>
+        "letter" in which && which.letter !== undefined
+          ? letterCall("discard-dead", queue, which.letter)
+          : adminCall(queue, "discard", { state, ...which, limit: JOBS_MAX })
+      }
       send={discardAll}
       done={(reply) =>
         state === "leased" && !reply.cancelled ? "No such job is leased any more" : discarded(reply)

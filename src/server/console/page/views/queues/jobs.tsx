@@ -16,7 +16,7 @@ import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { bytesOf, Preview, textOf, ValueView } from "../../parts/value.tsx";
 import { useMay } from "../../rights.ts";
 import { groupPath } from "../groups/reset.tsx";
-import { Discard, JOBS_MAX, useMayTakeDead } from "./admin.tsx";
+import { Discard, JOBS_MAX, letterCall, useMayTakeDead } from "./admin.tsx";
 import { jobsIn } from "./counts.ts";
 
 const PAGE_JOBS = 50;
@@ -62,13 +62,10 @@ export const timeOf = (timeMs: number | null | undefined): VNode =>
     <span class="quiet">–</span>
   );
 
-/** Retries one job. The place of its letter spares the node a search. */
-function redriveOne(queue: QueueInfo, { letter, partition, offset }: Job): Call {
-  const { dead_letter: from, topic, group } = queue;
-  return letter === undefined
+const redriveOne = (queue: QueueInfo, { letter, partition, offset }: Job): Call =>
+  letter === undefined
     ? withJson(`${groupPath(queue)}/redrive`, { partition, offset })
-    : withJson("/broker/redrive", { from, topic, group, ...letter });
-}
+    : letterCall("redrive", queue, letter);
 
 function retried({ redriven, skipped, more }: Fields): string {
   if (redriven === 0 && skipped === 0) return "Nothing was left to retry";
@@ -144,7 +141,7 @@ function Detail({
         <Discard
           queue={queue}
           state={state}
-          which={{ partition: job.partition, offset: job.offset }}
+          which={{ partition: job.partition, offset: job.offset, letter: job.letter }}
         />
       </div>
     </div>

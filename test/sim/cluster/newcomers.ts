@@ -49,6 +49,9 @@ export class Newcomers {
     this.#ask(`transfer to ${added.id}`, ({ handOver }) => handOver.request(added.id));
     // With the smallest thresholds, a member would catch up more slowly than a client writes.
     clients.isClosing = true;
+    // Until a node has applied the removal, it needs a majority of the larger membership.
+    const knows = ({ epoch }: ClusterNode): boolean => epoch === world.ledger.membership?.epoch;
+    this.#until(() => [added, ...others].every(knows), "A voter does not learn of the removal");
     if (this.#prng.chance(0.5)) this.#stop(removed, "after its removal");
     const dead = others.slice(0, Math.floor((voters.length - 1) / 2));
     // With the others dead, the new node needs the vote of the member that returns. Otherwise it is that member's leader.

@@ -76,7 +76,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
   idempotency_key_reused:
     'This one is not stored. Only with `idempotency_key` in the URL of a produce, or in a single record of a batch, a reused key gives `"duplicate":true` and `"differs":true` instead. A hook of the scheme `hmac` gives this error for [another body under a known id](../guides/webhooks.md#duplicate-webhooks).',
   limit_exceeded:
-    "`limit` names it, and `max` is its value. In a [query](limits.md#queries-and-joins), a join or SQL, that is `groups`, `state_bytes`, `pairs`, `items`, `records`, `reply_bytes`, `cursor_bytes`, `time_ms`, `memory_bytes` or `spill_bytes`: read fewer records, or use fewer groups or a smaller window. If the node cannot create another topic, namespace, group or queue, delete unused ones.",
+    "`limit` names it, and `max` is its value. In a [query](limits.md#queries-and-joins), a join or SQL, that is `groups`, `state_bytes`, `pairs`, `items`, `records`, `reply_bytes`, `cursor_bytes`, `time_ms`, `memory_bytes` or `spill_bytes`: read fewer records, or use fewer groups or a smaller window. If the message says that the query has only waited, try again later. If the node cannot create another topic, namespace, group or queue, delete unused ones.",
   event_time_ahead:
     "The topic's `message.timestamp.after.max.ms` is an hour by default. Check the clock of the client, and that the time is in milliseconds. Kafka's clients get `INVALID_TIMESTAMP`.",
   event_time_behind:

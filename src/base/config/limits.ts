@@ -191,6 +191,9 @@ export const QUERY_REPLY_BYTES = 524_288;
 export const QUERY_CHECK_MS = 100;
 /** Milliseconds of running a query after which a query process gets a lower CPU priority than the node. */
 export const QUERY_QUICK_MS = 400;
+
+/** A query that runs out of time is told that it has waited, and not that it is too large, from this share of its time on. */
+export const QUERY_WAITED_SHARE = 0.75;
 /** Milliseconds after which an idle query process is stopped. */
 export const QUERY_IDLE_MS = 30_000;
 /** Maximum number of idle query processes that are kept for reuse. */
@@ -265,6 +268,12 @@ export const CONNECTION_DESCRIPTORS_SHARE = 0.75;
 export const CROWDED_CONNECTIONS_SHARE = 7 / 8;
 /** Milliseconds between two counts of the open client connections. Thousands may be opened or closed in between. */
 export const CONNECTION_CHECK_MS = 100;
+
+/** Milliseconds after a 503 at which a node that is not ready closes idle connections of HTTP/2. The reply has left by then. */
+export const DISMISS_MS = 100;
+
+/** Number of connections of which a thread remembers that it has told them to close. */
+export const DISMISSED_MAX = 4096;
 /**
  * Seconds without traffic after which a connection is closed: the longest that Bun supports, and longer than every wait.
  */

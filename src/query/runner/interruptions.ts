@@ -16,18 +16,36 @@ export type Interruption =
   | "node_stopping"
   | "crash";
 
+/** What a query can wait for while its time runs. */
+export type Wait = keyof typeof WAITS;
+
+const WAITS = {
+  process: "for a free query process: try again when fewer queries run",
+  processor: "for the processor, because the machine is busy: try again later",
+};
+
 /** The refusal that nobody receives. */
 export const CLIENT_GONE = refuse("timeout", "Client has disconnected");
 
 /** The refusal of an interrupted query, with the limit that it exceeded. */
 export function refusalOf(
   interruption: Interruption,
-  query: { readonly isSql: boolean; readonly timeMsMax: number; readonly bytesMax: number },
+  query: {
+    readonly isSql: boolean;
+    readonly timeMsMax: number;
+    readonly bytesMax: number;
+    readonly wait: Wait | undefined;
+  },
 ): Refusal {
   const tooLarge = query.isSql ? statementTooLarge : requestTooLarge;
   switch (interruption) {
     case "time_ms":
-      return tooLarge("time_ms", query.timeMsMax);
+      if (query.wait === undefined) return tooLarge("time_ms", query.timeMsMax);
+      return refuse(
+        "limit_exceeded",
+        `${query.isSql ? "Statement" : "Request"} has waited for most of its ${query.timeMsMax} milliseconds ${WAITS[query.wait]}`,
+        { limit: "time_ms", max: query.timeMsMax },
+      );
     case "memory_bytes":
       return tooLarge("memory_bytes", query.bytesMax);
     case "memory_shared":

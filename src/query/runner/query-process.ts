@@ -12,6 +12,7 @@ import {
   MessageWriter,
   type Question,
 } from "./messages.ts";
+import { type ProcessorTime, processorTimeOf, waitedShare } from "./processor-time.ts";
 
 /** Makes Bun end a query process when its parent, the node, ends, even in the middle of a computation. */
 const ENVIRONMENT = { BUN_FEATURE_FLAG_NO_ORPHANS: "1" };
@@ -35,6 +36,7 @@ export class QueryProcess {
   /** Whether the CPU priority of the query process was lowered. */
   isSlow = false;
   #killedMs = Infinity;
+  #whenSlowed: ProcessorTime | undefined;
 
   /** @param program The command line that starts this program. The query process is started with it. */
   constructor(program: readonly string[], libraryPath: string | undefined, onExit: () => void) {
@@ -69,10 +71,17 @@ export class QueryProcess {
     return performance.now() > this.#killedMs + EXIT_MS ? privateBytes(this.#child.pid) : 0;
   }
 
+  /** The share of its time at a low priority for which the process has waited for a processor; 0 if that is unknown. */
+  get waitedShare(): number {
+    const now = this.#whenSlowed && processorTimeOf(this.#child.pid);
+    return this.#whenSlowed && now ? waitedShare(this.#whenSlowed, now) : 0;
+  }
+
   /** Lowers the CPU priority of the query process below that of the node. This cannot be undone. */
   slowDown(): void {
     if (this.isSlow || this.hasEnded) return;
     this.isSlow = true;
+    this.#whenSlowed = processorTimeOf(this.#child.pid);
     try {
       // On Linux each thread has its own CPU priority, so set it for all threads. New threads inherit the priority of their creator.
       for (const thread of readdirSync(`/proc/${this.#child.pid}/task`))

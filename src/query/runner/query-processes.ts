@@ -24,7 +24,7 @@ import type { Logger } from "../../base/lib/runtime/logger.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SchemasSource } from "./decode-request.ts";
-import { CLIENT_GONE, type Interruption, refusalOf } from "./interruptions.ts";
+import { CLIENT_GONE, type Interruption, refusalOf, type Wait } from "./interruptions.ts";
 import {
   engineLimitOf,
   MemoryBudget,
@@ -88,6 +88,8 @@ interface Run {
   interruption: Interruption | undefined;
   /** Ends the query's wait for a free process. */
   wake: () => void;
+  /** When it got its process, as `performance.now()`. */
+  begunMs: number;
   /** From when the query counts as running, as `performance.now()`. */
   startMs: number;
   /** The memory limit that the refusal names. */
@@ -232,10 +234,17 @@ export class QueryProcesses {
       process: undefined,
       interruption: undefined,
       wake: () => undefined,
+      begunMs: 0,
       startMs: 0,
       bytesMax: this.#memoryBytesMax,
     };
-    const interruptAfter = (ms: number) => setTimeout(() => this.#interrupt(run, "time_ms"), ms);
+    const arrivedMs = performance.now();
+    let wait: Wait | undefined;
+    const interruptAfter = (ms: number) =>
+      setTimeout(() => {
+        wait = waitOf(run, arrivedMs);
+        this.#interrupt(run, "time_ms");
+      }, ms);
     let late = interruptAfter(timeMsMax);
     const leave = (): void => this.#interrupt(run, "client_gone");
     signal.addEventListener("abort", leave);
@@ -258,7 +267,7 @@ export class QueryProcesses {
       }
       const interruption = run.interruption ?? "crash";
       this.#interrupted[interruption] += 1;
-      return fail(refusalOf(interruption, { ...run, timeMsMax }));
+      return fail(refusalOf(interruption, { ...run, timeMsMax, wait }));
     } catch (error) {
       // Kill the query process, which would otherwise keep waiting for the node's answer.
       run.process?.kill();
@@ -464,7 +473,8 @@ export class QueryProcesses {
     run.process = process;
     // Loading DuckDB must not make a process slow: it would be replaced, and the next statement would load it again.
     const loadMs = run.isSql && !this.#sql.knows(process) ? limits.QUERY_QUICK_MS : 0;
-    run.startMs = performance.now() + loadMs;
+    run.begunMs = performance.now();
+    run.startMs = run.begunMs + loadMs;
     this.#running.add(run);
     this.#watchMemory();
   }
@@ -531,6 +541,16 @@ export class QueryProcesses {
       this.#interrupt(run, isTooLarge ? "memory_bytes" : "memory_shared");
     }
   }
+}
+
+/** What a query has waited for, if it has hardly worked. */
+function waitOf({ process, begunMs }: Run, arrivedMs: number): Wait | undefined {
+  if (process === undefined) return "process";
+  const nowMs = performance.now();
+  const queuedMs = Math.min(nowMs, begunMs) - arrivedMs;
+  const starvedMs = process.waitedShare * Math.max(0, nowMs - begunMs);
+  if (queuedMs + starvedMs < limits.QUERY_WAITED_SHARE * (nowMs - arrivedMs)) return undefined;
+  return queuedMs > starvedMs ? "process" : "processor";
 }
 
 const bytesOf = (runs: readonly Run[]): number[] =>

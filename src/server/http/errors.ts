@@ -97,6 +97,8 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorSpec>> = Object.freeze(
 export class ErrorReplies {
   /** Told of each refusal whose request is known. */
   onRefused: (request: Request, refusal: Refusal) => void = () => undefined;
+  /** Told of each 503. Returns whether the reply ends its connection. */
+  dismiss: (request: Request | undefined) => boolean = () => false;
   readonly #docsUrl: string;
   readonly #redirectStatus: 307 | 308 | "never";
   readonly #onFailedLogin: ((request: Request, why: string) => void) | undefined;
@@ -155,6 +157,7 @@ export class ErrorReplies {
       );
     }
     const all = { ...headersOf(status, refusal), ...headers };
+    if (status === 503 && this.dismiss(request)) all["connection"] = "close";
     // A follower must recognise that its leader is none.
     const isForFollower = refusal.code === "not_leader" && request?.headers.has(FORWARDED_BY);
     if (request !== undefined && isOtlp(request.url) && !isForFollower)

@@ -20,11 +20,13 @@ import { LoopTrace } from "../../base/lib/runtime/loop-trace.ts";
 import { type Every, ownTimer } from "../../base/lib/runtime/periodic.ts";
 import type { HttpWay } from "../../base/model/cluster.ts";
 import type { NodeListener, Serving } from "../serving/mod.ts";
+import { readinessOf } from "../serving/mod.ts";
 import { accountOf, grantOf } from "./access.ts";
 import { createApp } from "./app.ts";
 import { Arrivals } from "./body/arrivals.ts";
 import type { BodyServices } from "./body/read-body.ts";
 import { ConnectionLimit, type ListenerPort } from "./connection-limit.ts";
+import { Dismissals } from "./dismissals.ts";
 import type { App } from "./elysia-app.ts";
 import { ErrorReplies } from "./errors.ts";
 import { asReceived } from "./exact-path.ts";
@@ -140,6 +142,11 @@ export class HttpServer implements NodeListener {
       peerAccount,
       (request) => this.#first?.requestIP(asReceived(request))?.address,
     );
+    errors.dismiss = new Dismissals({
+      alarms,
+      isReady: () => readinessOf(serving).reason === "",
+      servers: () => [this.#first, this.#server],
+    }).dismiss;
     const sendContinue = (request: Request): void => {
       const client =
         config.tls === undefined ? this.#first?.requestIP(asReceived(request)) : undefined;

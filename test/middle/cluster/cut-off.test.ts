@@ -1,6 +1,7 @@
 // A node that has lost its peers, while its clients still reach it.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { connect } from "node:http2";
 import { METADATA } from "../../../src/server/kafka/metadata.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort } from "../../support/kafka.ts";
 import { makeCluster, startCluster } from "../../support/process/cluster.ts";
@@ -87,6 +88,40 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
   ])("answers %s only if the read is explicitly local", async (path, init = {}) => {
     expect(await outcomeOf(node.ask(path, { ...init }))).toEqual(NOT_READY);
     expect((await node.ask(`${path}&consistency=local`, { ...init })).status).toBe(200);
+  });
+
+  test("closes the connection with a 503, and keeps that of a local read", async () => {
+    const refused = await node.ask("/broker/topics/t/ingest/v1/logs", {
+      ...post({ resourceLogs: [{ scopeLogs: [{ logRecords: [{}] }] }] }),
+      headers: { ...headersOf(node.url), "content-type": "application/json" },
+    });
+    const local = await node.ask("/broker/topics/t/messages?limit=1&consistency=local");
+
+    expect([refused.status, refused.headers.get("connection")]).toEqual([503, "close"]);
+    expect([local.status, local.headers.get("connection")]).toEqual([200, null]);
+  });
+
+  test("sends GOAWAY to a client of HTTP/2 that tries again", async () => {
+    const session = connect(node.url, { rejectUnauthorized: false }).on("error", () => {});
+    let isSentAway = false;
+    session.on("goaway", () => {
+      isSentAway = true;
+    });
+    const headers = {
+      ...headersOf(node.url),
+      ":method": "POST",
+      ":path": "/broker/topics/t/produce",
+    };
+
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const head = await new Promise((resolve) =>
+        session.request(headers).on("response", resolve).resume().end("x"),
+      );
+      expect(head[":status"]).toBe(503);
+    }
+
+    await cluster.until("it is sent away", () => isSentAway);
+    session.destroy();
   });
 
   test("refuses a linearizable read at once, whatever its time limit", async () => {

@@ -250,6 +250,15 @@ export class SharedNumbers {
     Atomics.store(this.#fields, 0, Number(isWritable));
   }
 
+  /** Whether this node passes `/ready`. */
+  get isReady(): boolean {
+    return Atomics.load(this.#fields, 1) === 1;
+  }
+
+  set isReady(isReady: boolean) {
+    Atomics.store(this.#fields, 1, Number(isReady));
+  }
+
   /** A version number that changes whenever what a thread has cached of a topic may have become stale. */
   topicState(topicId: number): number {
     return Atomics.load(this.#fields, SLOTS_AT + topicSlotOf(topicId));

@@ -47,6 +47,7 @@ import { grantOf } from "../access.ts";
 import { Arrivals } from "../body/arrivals.ts";
 import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
+import { Dismissals } from "../dismissals.ts";
 import { type App, elysiaApp } from "../elysia-app.ts";
 import { ErrorReplies } from "../errors.ts";
 import { asReceived } from "../exact-path.ts";
@@ -125,6 +126,11 @@ export class HttpThread {
     this.#shared = new SharedNumbers(start.shared);
     const audit = new Audit(logger, this.#alarms);
     this.#errors = this.#newErrors(config, audit);
+    this.#errors.dismiss = new Dismissals({
+      alarms: this.#alarms,
+      isReady: () => this.#shared.isReady,
+      servers: () => [this.#server, this.#former],
+    }).dismiss;
     const authority = new Authority(holdersOf(config), undefined, [], config.oidc && this.#oidc);
     this.#shares.configure(authority.sharers);
     const wake = (): void => post(0);
@@ -380,6 +386,8 @@ export class HttpThread {
       case TO_HTTP.reply: {
         const body = bytes.subarray(from + third, from + byteCount);
         const headers = JSON.parse(text(from + third)) as Head;
+        // The main thread has set the header, but only this thread can end a connection of HTTP/2.
+        if (second === 503) this.#errors.dismiss(this.#requests.request(first));
         this.#requests.replied(first, second, headers, body, numbers[at + 3] as number);
         return;
       }

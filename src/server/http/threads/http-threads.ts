@@ -2,6 +2,7 @@
 
 import type { Config, Holder, Hook } from "../../../base/config/mod.ts";
 import type { Authority } from "../../serving/mod.ts";
+import { readinessOf } from "../../serving/mod.ts";
 import type { ListenOptions, ServedTls } from "../listen.ts";
 import type { HttpServices } from "../services.ts";
 import type { RouteCounts } from "../stats.ts";
@@ -80,6 +81,7 @@ export class HttpThreads {
     this.#showTokens(authority);
     this.#showHooks(services.hooks.all);
     this.#shared.isWritable = services.writeGate() === undefined;
+    this.#shared.isReady = readinessOf(services).reason === "";
     const topicsChanged = broker?.topicsChanged ?? 0;
     if (this.#topics.broker === broker && this.#topics.changed === topicsChanged) return;
     const before = this.#topics;

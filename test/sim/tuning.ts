@@ -190,6 +190,7 @@ const BROKER: Choices<BrokerTuning> = {
   deadJobsWarnedPart: [0.1, 1],
   deadReasonCharsMax: [8],
   deadReasonCharsMin: [2],
+  oldestLetterShare: [0, 1],
   stallMarkMs: [],
   stallMarksMax: [],
   stallStepJobsMax: [],

@@ -177,6 +177,8 @@ export interface BrokerTuning {
   /** Once all their reasons have so many characters, further ones are cut to the second number. */
   readonly deadReasonCharsMax: number;
   readonly deadReasonCharsMin: number;
+  /** On a full disk, so much room stays for the letters of the oldest jobs, as a share of the largest write. */
+  readonly oldestLetterShare: number;
   /** Milliseconds between two notes of the log's index, which tell the age of leases, and the number of notes. */
   readonly stallMarkMs: number;
   readonly stallMarksMax: number;
@@ -377,6 +379,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   deadJobsWarnedPart: 0.5,
   deadReasonCharsMax: 16_000_000,
   deadReasonCharsMin: 200,
+  oldestLetterShare: 0.25,
   stallMarkMs: 5000,
   stallMarksMax: 720,
   stallStepJobsMax: 1000,

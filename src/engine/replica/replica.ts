@@ -51,6 +51,7 @@ import { HandOver } from "./leader/hand-over.ts";
 import { Health } from "./leader/health.ts";
 import { LeaderChange } from "./leader/leader-change.ts";
 import { Leadership } from "./leader/leadership.ts";
+import { ReserveRoom } from "./leader/reserve-room.ts";
 import { Compaction } from "./maintenance/compaction.ts";
 import { MaintenanceTimes } from "./maintenance/maintenance-times.ts";
 import { Slices } from "./maintenance/slices.ts";
@@ -95,6 +96,7 @@ export class Replica {
   readonly diskWatch: DiskWatch;
   readonly leaderChange: LeaderChange;
   readonly health: Health;
+  readonly reserve: ReserveRoom;
   readonly handOver: HandOver;
   readonly orphans: Orphans;
   readonly members: Members;
@@ -175,7 +177,8 @@ export class Replica {
     this.slices = new Slices(consensus, this.turns, () => !this.writes.isDrained);
     this.gate = new Gate(consensus, this.writes.unapplied, addresses, options.requestBytesMax);
     this.diskWatch = new DiskWatch(consensus, this.writes);
-    this.health = new Health(consensus, this.diskWatch, electionTicks * tickMs);
+    this.reserve = new ReserveRoom(consensus, this.gate, this.leadership.pending());
+    this.health = new Health(consensus, this.diskWatch, this.reserve, electionTicks * tickMs);
     this.leaderChange = new LeaderChange(consensus, this.gate, this.health, electionTicks * tickMs);
     this.orphans = new Orphans(consensus, this.gate, this.leaderChange);
     this.handOver = new HandOver(this);

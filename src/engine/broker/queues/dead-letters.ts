@@ -9,6 +9,7 @@
 //    the job itself (`kept-jobs.ts`).
 // 4. Otherwise the letter is the record with headers that name its origin and its failure. If it is
 //    too large for the topic, the failure is shortened, and at last its stack trace is left out.
+// 5. A full disk takes only the letter of a job that stops retention, from the room in its reserve.
 //
 // Since the letter and the settlement share an entry, no crash leaves a job in both places or in
 // neither.
@@ -32,12 +33,15 @@ import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
 import type { TopicChanges } from "../topic-changes.ts";
+import type { BrokerTuning } from "../tuning.ts";
 import { lettersTopicOf } from "./dead-letter-topic.ts";
+import { oldestOffsetOf } from "./job-retention.ts";
 import type { KeptJobs } from "./kept-jobs.ts";
 import type { LeaseGrace } from "./lease-grace.ts";
 import { letterHeaders } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { type ReadRecords, readRecord, type TimedRecord } from "./record-range.ts";
+import { retainedBytesOf } from "./retained-bytes.ts";
 import { hasUnreadableDelay } from "./unread-record.ts";
 
 /** Bytes that dead-lettering a job takes in a log entry, besides the copy of its record. */
@@ -76,13 +80,18 @@ export class DeadLetters {
   readonly #rules: RecordRules;
   readonly #kept: KeptJobs;
   readonly #topics: Dependencies["topics"];
+  readonly #tuning: BrokerTuning;
   /** The creations of dead-letter topics that are under way, by name. */
   readonly #creating = new Map<string, Promise<unknown>>();
   /** Jobs whose records are being read, to be copied to the dead-letter topic. */
   readonly #reading = new Set<string>();
   readonly #troubles = new Map<number, DeadLetterTrouble>();
 
-  constructor({ replica, changes, read, rules, kept, grace, topics }: Dependencies) {
+  constructor(
+    { replica, changes, read, rules, kept, grace, topics }: Dependencies,
+    tuning: BrokerTuning,
+  ) {
+    this.#tuning = tuning;
     this.#topics = topics;
     this.#kept = kept;
     this.#rules = rules;
@@ -164,7 +173,8 @@ export class DeadLetters {
     const topic = replica.state.byName(deadLetter);
     if (topic === undefined || topic.isBeingDeleted || topic.mode !== "sealed")
       return "dead_letter_topic_missing";
-    if (replica.gate.diskRefusal !== undefined) return "disk_full";
+    const roomBytes = this.#roomFor(queue, job);
+    let trouble: DeadLetterTrouble = "dead_letter_refused";
     // The brief form is for a letter that is too large.
     const brief = { reason: failure.reason.slice(0, BRIEF_REASON_CHARS_MAX) };
     for (const form of [failure, shortened(failure), brief]) {
@@ -174,11 +184,33 @@ export class DeadLetters {
       const refusal =
         settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);
       if (refusal !== undefined) continue;
+      trouble = "disk_full";
+      if (bytes > roomBytes) continue;
       const write = (): void => this.#changes.settle(queue, job, SETTLED.dead);
       copyRecord(replica, this.#rules, topic, letter, { bytes: GIVEN_UP, write });
+      if (roomBytes < Infinity) replica.reserve.take(bytes + GIVEN_UP, replica.writes.openIndex);
       return "done";
     }
-    return "dead_letter_refused";
+    return trouble;
+  }
+
+  /** The most bytes that the disks have for a job's letter. */
+  #roomFor(queue: Queue, job: TrackedJob): number {
+    const replica = this.#replica;
+    const roomBytes = replica.reserve.bytes;
+    if (roomBytes <= 0 || roomBytes === Infinity) return roomBytes;
+    const topic = replica.state.byId(queue.topicId);
+    const budget = { left: this.#tuning.queueCountedPerStep };
+    const isOldest = oldestOffsetOf(queue, job.partition, budget) === job.offset;
+    const isRetaining =
+      queue.settings.isRetaining &&
+      topic !== undefined &&
+      retainedBytesOf(replica, topic, job, budget) > 0;
+    if (!isRetaining) return 0;
+    // Only the oldest job's letter frees anything at once, so the later ones leave it room.
+    return isOldest
+      ? roomBytes
+      : roomBytes - replica.log.writeBytesMax * this.#tuning.oldestLetterShare;
   }
 }
 

@@ -149,7 +149,10 @@ export class Queues {
     this.#counts = new QueueCounts({ replica, wakeups, grace, records, shares }, tuning);
     const kept = new KeptJobs({ replica, changes, read, shares }, tuning);
     this.#kept = kept;
-    const deadLetters = new DeadLetters({ replica, changes, read, rules, kept, grace, topics });
+    const deadLetters = new DeadLetters(
+      { replica, changes, read, rules, kept, grace, topics },
+      tuning,
+    );
     const backlogs = new KeyBacklogs(replica, changes, read, tuning);
     const giveUp = (queue: Queue, job: TrackedJob): void => {
       const reason = hasUnreadableDelay(job) ? "unreadable_delay" : "attempts";

@@ -93,6 +93,20 @@ export class DiskSpace {
     return this.isFull || this.#usable < 2 * this.#options.reserveBytes;
   }
 
+  /**
+   * What the log of a full disk can still take for records that let retention go on: the segments that it has, and the next one if
+   * the rewrite of a file still fits beside that. An eighth of the last segment stays for acknowledgements and deletions.
+   */
+  get roomBytes(): number {
+    const { segments, segmentBytes, baseBytes } = this.#options;
+    if (this.isOut || !segments.hasActive) return 0;
+    const { fileBytes, position } = segments.active;
+    const rewriteBytes = segmentBytes + baseBytes() + this.margin().count;
+    const hasNext = !this.owed.isPositive || this.#usable >= rewriteBytes;
+    const bytes = fileBytes - position + (hasNext ? segmentBytes * (7 / 8) : -fileBytes / 8);
+    return Math.max(0, Math.floor(bytes));
+  }
+
   /** No job takes the last bytes: the next manifest needs them, which has a row for each file. */
   margin(files = this.#options.segments.all().length): DiskBytes {
     return new DiskBytes(this.#options.segmentBytes / 32 + 512 * files);

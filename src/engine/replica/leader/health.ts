@@ -6,6 +6,7 @@
 import type { Consensus } from "../consensus.ts";
 import type { HealthReport } from "../peers/peer-codec.ts";
 import type { DiskWatch } from "../time/disk-watch.ts";
+import type { ReserveRoom } from "./reserve-room.ts";
 
 /** What a node says of itself; or that its connection has closed, or that it has said nothing for an election timeout. */
 export type Condition = "fit" | "stalling" | "full" | "stopping" | "dead" | "silent";
@@ -33,13 +34,15 @@ export class Health {
   hasNews = false;
   readonly #consensus: Consensus;
   readonly #disk: DiskWatch;
+  readonly #reserve: ReserveRoom;
   readonly #silentMsMax: number;
   readonly #peers = new Map<string, Peer>();
   readonly #proving = new Set<Peer>();
   #probe = 0;
   #wasStalling = false;
 
-  constructor(consensus: Consensus, disk: DiskWatch, electionMs: number) {
+  constructor(consensus: Consensus, disk: DiskWatch, reserve: ReserveRoom, electionMs: number) {
+    this.#reserve = reserve;
     this.#consensus = consensus;
     this.#disk = disk;
     // A member that saves its vote sends only its position.
@@ -120,8 +123,9 @@ export class Health {
     this.#peer(nodeId).heardMs = this.#consensus.running.nowMs;
   }
 
-  noteFull(nodeId: string): void {
+  noteFull(nodeId: string, roomBytes: number | undefined): void {
     this.#peer(nodeId).fullMs = this.#consensus.running.nowMs;
+    this.#reserve.noteFollower(nodeId, roomBytes);
   }
 
   /** The next connection may be that of a new process. */
@@ -166,6 +170,6 @@ export class Health {
     this.hasNews ||= this.#disk.isStalling !== this.#wasStalling;
     this.#wasStalling = this.#disk.isStalling;
     if (log.isFull && raft.leaderId !== undefined && raft.leaderId !== raft.nodeId)
-      this.#consensus.sendControl(raft.leaderId, { kind: "full" });
+      this.#consensus.sendControl(raft.leaderId, { kind: "full", roomBytes: log.space.roomBytes });
   }
 }

@@ -98,7 +98,7 @@ export class Inbox {
     if (from.clusterId !== self.clusterId) return;
     health.noteHeard(from.nodeId);
     if (peer.kind === "control") {
-      if (peer.control.kind === "full") health.noteFull(from.nodeId);
+      if (peer.control.kind === "full") health.noteFull(from.nodeId, peer.control.roomBytes);
       if (peer.control.kind === "position") {
         const [index = 0, term = 0] = peer.control.termStart ?? [];
         health.noteReport(from.nodeId, peer.control);

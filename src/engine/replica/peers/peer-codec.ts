@@ -120,8 +120,8 @@ export type ControlMessage =
       /** The receiver's name of a file that has failed its verification at the sender of this message. */
       readonly rejected?: string | undefined;
     }
-  /** Control message: the sender's disk is full, so it should not become the leader for a while. */
-  | { readonly kind: "full" }
+  /** Control message: the sender's disk is full, so it should not become the leader for a while. Releases up to 0.10.0 tell no room. */
+  | { readonly kind: "full"; readonly roomBytes?: number }
   /** The addresses of the sender's Kafka listeners, for the leader. */
   | ({ readonly kind: "kafkaAddress" } & KafkaAddresses)
   /** Topics that the sender's Kafka clients want, for the leader to create. */
@@ -286,6 +286,7 @@ export function decodePeer(bytes: Uint8Array): PeerMessage | undefined {
 type Said = {
   readonly [Key in
     | "kind"
+    | "roomBytes"
     | "nodes"
     | "isBootstrap"
     | "clusterId"
@@ -422,7 +423,7 @@ function readControl(said: Said): ControlMessage | undefined {
     case "vitals":
       return isVitals(said.vitals) ? { kind, vitals: said.vitals } : undefined;
     case "full":
-      return { kind };
+      return isCount(said.roomBytes) ? { kind, roomBytes: said.roomBytes } : { kind };
     case "filesEnded": {
       const rejected = typeof said.rejected === "string" ? said.rejected : undefined;
       return isCount(index)

@@ -6,6 +6,7 @@ import { drawFeatures, type Overrides } from "../features.ts";
 import { drawSorting } from "../sorting.ts";
 import { withCompaction } from "./compaction.ts";
 import { withCompressedFiles } from "./compressed-files.ts";
+import { withDyingJobs } from "./dying-jobs.ts";
 import { type ClusterFeature, drawClusterFeatures } from "./features.ts";
 import { withHooks } from "./hooks.ts";
 import { withNewcomers } from "./newcomers.ts";
@@ -57,6 +58,7 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
       ...plan,
       tuning: { ...plan.tuning, broker: { queueOwnJobs: 2, ...plan.tuning.broker } },
     };
+  if (features.dying) plan = withDyingJobs(plan);
   if (features.small) plan = withSmallDisks(plan, prng.fork("small disks"));
   return features.recovery ? withRecovery(plan, prng.fork("recovery plan")) : plan;
 }

@@ -204,6 +204,11 @@ export class Clients {
     else this.#produce(client, this.#pick(alive));
   }
 
+  /** Starts a produce request to this topic. */
+  produce(client: Client, topic: LedgerTopic): void {
+    this.#produce(client, topic);
+  }
+
   // -- Sending, retrying and completing a client's request
 
   /** Starts a client's request, which is retried until it succeeds or the client gives up. */

@@ -33,6 +33,7 @@ export const CLUSTER_FEATURES = {
   newcomers: 0.25,
   small: 0.35,
   pool: 0.3,
+  dying: 0.2,
 } satisfies Chances<string>;
 
 export type ClusterFeature = keyof typeof CLUSTER_FEATURES;
@@ -40,6 +41,7 @@ export type ClusterFeature = keyof typeof CLUSTER_FEATURES;
 /** Features that are part of others. A run that demands one gets the first of those too. */
 const PART_OF = [
   ["steering", "queues"],
+  ["dying", "queues"],
   ["epochs", "groups"],
   ["codecs", "producers", "txn", "compaction"],
   ["batches", "producers", "txn", "compaction"],
@@ -88,6 +90,7 @@ export function usedIn(world: ClusterWorld): ClusterFeature[] {
     rockets: served("rockets"),
     bucket: some(world.backup?.counts),
     pool: world.pools?.wasShort === true,
+    dying: world.dyingJobs.deaths > 0,
     limits: served("limits"),
     upgrade: world.nodes.some(({ featureLevelMax }) => featureLevelMax === plan.upgrade?.to),
     recovery: world.recovery.counts.returns > 0,

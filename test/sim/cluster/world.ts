@@ -29,6 +29,7 @@ import { Clients } from "./clients.ts";
 import { isColdFault } from "./cold-reads.ts";
 import { CompactedCalls } from "./compaction.ts";
 import { CompressedFiles } from "./compressed-files.ts";
+import { DyingJobs } from "./dying-jobs.ts";
 import { Ends } from "./ends.ts";
 import { ClusterFaults } from "./faults.ts";
 import type { ClusterFeature } from "./features.ts";
@@ -115,6 +116,7 @@ export class ClusterWorld {
   readonly promptness = new Promptness(this);
   readonly recovery: Recovery;
   readonly newcomers: Newcomers;
+  readonly dyingJobs: DyingJobs;
   readonly faults: ClusterFaults;
   readonly scheduler: Prng;
   readonly bug: ClusterBug | undefined;
@@ -196,6 +198,7 @@ export class ClusterWorld {
     this.hoarders = new Hoarders(this, prng.fork("hoarders"));
     this.recovery = new Recovery(this, prng.fork("recovery"));
     this.newcomers = new Newcomers(this, prng.fork("newcomers"));
+    this.dyingJobs = new DyingJobs(this, prng.fork("dying jobs"));
     this.ledger.onEntry.push(() => this.budgets.committed());
     this.#invariants = new Invariants(this);
     this.trace.event("plan", JSON.stringify(this.plan));
@@ -232,6 +235,7 @@ export class ClusterWorld {
       this.recovery.upgrade();
       this.recovery.run();
       this.newcomers.run();
+      this.dyingJobs.run();
       this.compressed?.flip();
       // The remaining checks read everything, which would take most of a run's events with slow disks.
       for (const node of this.nodes) node.diskFactor = CHECKS_DISK_FACTOR;

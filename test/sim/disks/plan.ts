@@ -20,6 +20,7 @@ export const DISK_FEATURES = {
   partitions: 0.3,
   kills: 0.4,
   batches: 0.4,
+  dying: 0.4,
 } satisfies Chances<string>;
 
 export type DiskFeature = keyof typeof DISK_FEATURES;
@@ -37,10 +38,15 @@ const rateOf = (bytesPerSecond: number): number => (bytesPerSecond / KIB) * (100
 
 /** Draws the features, the options of the cluster, and those of its bucket. */
 export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {}) {
-  const demanded = { bucket: overrides.tiering || undefined, ...overrides };
+  const demanded = {
+    bucket: overrides.tiering || undefined,
+    ...(overrides.dying && { tiering: false }),
+    ...overrides,
+  };
   const features = { ...drawFeatures(seed, DISK_FEATURES, demanded) };
   if (features.zstd === 0) features.off = 0;
   if (features.bucket === 0) features.tiering = 0;
+  if (features.tiering > 0) features.dying = 0;
   const prng = seed.fork("plan");
   // The smallest reserve, an eighth of the disk, and the largest reserve.
   const diskBytes = pick(prng, [9, 9, 9, 12, 12, 12, 18, 24]) * SEGMENT_BYTES;

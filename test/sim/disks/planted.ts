@@ -64,6 +64,12 @@ export const DISK_PLANTED = {
       }),
     ],
   },
+  dead_letters_wait_for_space: {
+    violation: /Dead jobs keep a disk full/,
+    hint: 1,
+    features: only(DISK_FEATURES, ["dying"]),
+    plant: () => [replace(DiskSpace.prototype, { roomBytes: 0 })],
+  },
   rewrites_without_budget: {
     violation: /is full by background work/,
     hint: 51,

@@ -11,6 +11,7 @@ import type { SeedOptions } from "../search.ts";
 import { claim } from "../shadow.ts";
 import { Trace } from "../trace.ts";
 import { Client } from "./client.ts";
+import { DyingJobs } from "./dying-jobs.ts";
 import {
   type DiskFeature,
   type DiskPlan,
@@ -61,6 +62,7 @@ class Disks {
   run(): void {
     const { features, freeBytesLimit: diskBytes, limits } = this.#plan;
     this.note("plan", `${namesOf(features)}, disk ${diskBytes}, reserve ${limits.reserveBytes}`);
+    if (features.dying) this.#letJobsDie();
     if (features.tiering) this.#overflow();
     // Two segments are open. The smallest disks have no room for 70 % beside these and the reserve.
     else
@@ -147,6 +149,17 @@ class Disks {
     act();
     for (const [i, node] of nodes.entries())
       claim(countOf(node, "disk_full") === before[i], `The disk of ${node.id} is full ${cause}`);
+  }
+
+  #letJobsDie(): void {
+    const jobs = new DyingJobs(this.#cluster, this.#prng.fork("dying jobs"));
+    jobs.fill();
+    this.note("backlog");
+    if (this.#plan.features.kills) this.#kill();
+    jobs.drain();
+    this.note("drained");
+    jobs.end();
+    this.#rest();
   }
 
   /** Writes more than a disk holds, at what stands for 7 MiB per second. */

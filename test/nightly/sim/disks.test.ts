@@ -29,5 +29,5 @@ test.each([
   [11_068, "a checkpoint kept the space of files that it had already sent"],
   [10_612, "replaced records filled a disk while their topic waited for its dirty ratio"],
 ])("seed %d passes: %s", (seed) =>
-  expect(runDiskSeed(seed, { features: { batches: false } }).failure).toBeUndefined(),
+  expect(runDiskSeed(seed, { features: { batches: false, dying: false } }).failure).toBeUndefined(),
 );

@@ -13,7 +13,7 @@ import type { ClusterWorld } from "./world.ts";
 
 const QUEUE = { topic: "backlog", group: "work" };
 const SEGMENT_BYTES = 32 * 1024;
-const RECOVERY_MS_MAX = 120_000;
+const RECOVERY_MS_MAX = 60_000;
 const EVENTS_MAX = 600_000;
 /** The disks count as full when they have been so for this long. Until then, reclaiming may find older garbage. */
 const FULL_MS = 700;
@@ -114,7 +114,9 @@ export class DyingJobs {
       "The disks neither fill nor take records",
       EVENTS_MAX,
     );
-    world.close();
+    // A follower whose disk was the first to fill may lag now, so the cluster need not be at rest.
+    clients.isClosing = true;
+    world.until(() => clients.isIdle, RECOVERY_MS_MAX, "A client gets no answer");
     return this.#isFull;
   }
 
@@ -127,7 +129,9 @@ export class DyingJobs {
     if (leader && this.#prng.chance(0.25)) world.processDies(leader, "on a full disk");
     const { records } = world.ledger;
     const begin = (client: Client): void => {
-      const hasRoom = this.#leader !== undefined && !this.#isFull;
+      // Background work can find a little room, so retention must also have passed a dead job.
+      const hasPassed = topic.partitions.some(({ floor }) => floor > 0);
+      const hasRoom = hasPassed && this.#leader !== undefined && !this.#isFull;
       if (client.id === 0) this.#work(client, diesBelow);
       else if (hasRoom) clients.produce(client, topic);
       else client.nextMs = world.now + PAUSE_MS;

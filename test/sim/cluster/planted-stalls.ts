@@ -20,6 +20,7 @@ import { KV_TUNING } from "../../../src/engine/kv/tuning.ts";
 import type { Manifest } from "../../../src/engine/log/format/manifest.ts";
 import { LogHolds } from "../../../src/engine/log/holds.ts";
 import { ManifestOwner } from "../../../src/engine/log/maintenance/manifest-owner.ts";
+import { DiskSpace } from "../../../src/engine/log/maintenance/space.ts";
 import { SegmentLog } from "../../../src/engine/log/mod.ts";
 import { IdTable } from "../../../src/engine/topics/id-table.ts";
 import { BATCH_BUGS } from "./planted-batches.ts";
@@ -147,6 +148,7 @@ export const STALLS = {
   ...NEWCOMER_BUGS,
   ...END_BUGS,
   ...LOSS_BUGS,
+  dead_letters_wait_for_space: { plant: () => [replace(DiskSpace.prototype, { roomBytes: 0 })] },
   ...COMPRESSION_BUGS,
   ...INDEX_BUGS,
   ...BATCH_BUGS,

@@ -188,6 +188,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   sort_counts_as_reclaiming: [7, /drops no record, and moves reclaimedAt/, ["sorting", "wide"]],
   run_rounds_times: [5, /has at \d+ the time/, ["sorting", "wide"]],
   newcomer_refused: [4, /does not find the new member/, ["newcomers"]],
+  dead_letters_wait_for_space: [6, /Dead jobs keep the disks full/, ["queues", "dying"]],
   watch_skips_keys: [4, /A watch of .* gets/, ["keys"]],
   set_skips_chunk: [7, /of a set at \w+ does not go on at/, ["wide"]],
 };

@@ -66,7 +66,7 @@ export const DISK_PLANTED = {
   },
   dead_letters_wait_for_space: {
     violation: /Dead jobs keep a disk full/,
-    hint: 1,
+    hint: 2,
     features: only(DISK_FEATURES, ["dying"]),
     plant: () => [replace(DiskSpace.prototype, { roomBytes: 0 })],
   },

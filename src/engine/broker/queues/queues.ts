@@ -293,7 +293,7 @@ export class Queues {
     for (const queue of this.#replica.state.queues.all(topicId)) {
       if (!queue.settings.isRetaining) continue;
       // A redrive may be bringing any record back.
-      if (this.#redrive.running + this.#kept.reviving > 0) return 0;
+      if (this.#redrive.reviving + this.#kept.reviving > 0) return 0;
       const budget = { left: this.#tuning.queueCountedPerStep };
       offset = Math.min(offset, oldestOffsetOf(queue, partition, budget));
     }

@@ -152,7 +152,9 @@ export class Redrive {
   readonly #lastSteps = new WeakMap<Topic, Promise<unknown>>();
   readonly #steps = new WeakMap<Topic, number>();
   /** Number of redrives that are running, or have changes that are not applied yet. */
-  running = 0;
+  #running = 0;
+  /** How many of them bring jobs back. */
+  reviving = 0;
 
   constructor(deps: RedriveDependencies, tuning: BrokerTuning) {
     this.#deps = deps;
@@ -172,16 +174,18 @@ export class Redrive {
         ? noSuchPartition(from, only.partition ?? 0)
         : undefined) ??
       (from?.settings.mayHaveHoles ? compactedTopic(from.name, "have dead letters") : undefined) ??
-      (this.running >= this.#tuning.queueRunsMax ? TOO_MANY : undefined);
+      (this.#running >= this.#tuning.queueRunsMax ? TOO_MANY : undefined);
     if (refusal !== undefined || from === undefined)
       return Promise.resolve(fail(refusal ?? noSuchTopic(request.topic)));
-    this.running += 1;
+    this.#running += 1;
+    this.reviving += Number(isReviving(request));
     const result = { redriven: 0, copied: 0, skipped: 0, more: false };
     const place = { partition: -1, offset: 0, endOffset: 0, hasGap: false };
     const term = replica.leadership.term();
     const run: Run = { request, from, term, result, left: request.max, ...place };
     return term.outcomeOf(this.#run(run)).finally(() => {
-      this.running -= 1;
+      this.#running -= 1;
+      this.reviving -= Number(isReviving(request));
       this.#countStep(from);
       // The marks of the letters that it has passed can go.
       const marks = this.#marksOf(run);
@@ -362,11 +366,13 @@ export class Redrive {
     return { bytes: PROGRESS_RESERVED_BYTES, write: () => this.#addProgress(run) };
   }
 
-  #refusal({ from, term }: Run): Refusal | undefined {
+  #refusal({ from, term, request }: Run): Refusal | undefined {
     const { gate, state } = this.#deps.replica;
     if (term.isOver) return gate.refusalOfOthers;
     const isGone = state.byId(from.id) === undefined || from.isBeingDeleted;
-    return gate.refusal ?? gate.diskRefusal ?? (isGone ? noSuchTopic(from.name) : undefined);
+    // The progress alone is as small as an acknowledgement.
+    const noSpace = isReviving(request) ? gate.diskRefusal : undefined;
+    return gate.refusal ?? noSpace ?? (isGone ? noSuchTopic(from.name) : undefined);
   }
 
   /** Counts what became of the run's next letter. Unless it is skipped, its progress is in the log already. */
@@ -416,6 +422,8 @@ export class Redrive {
 /** Whether a letter is older than a queue that may overtake it. The log's clock can stand still, so equal times do not count. */
 const isInherited = (letter: TimedRecord, { settings }: Queue): boolean =>
   letter.timestampMs < (settings.rereadsBeforeMs ?? 0);
+
+const isReviving = ({ action = "retry" }: RedriveRequest): boolean => action === "retry";
 
 const isAhead = ({ partition, offset }: Origin, queue: Queue): boolean =>
   offset >= queue.nextOf(partition);

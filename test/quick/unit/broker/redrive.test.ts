@@ -294,6 +294,21 @@ test("the letter of a deleted queue goes to no other queue, and outlasts their r
   expect([finish(jobs, "ack"), finish(jobs, "ack", other)]).toEqual([[0], []]);
 });
 
+test("only a redrive that brings jobs back holds retention", () => {
+  const jobs = new Jobs({ deadLetter: "dead", isRetaining: true });
+  const { queues } = jobs.node.broker;
+  const topicId = jobs.node.broker.topic("jobs")!.id;
+  jobs.put("order");
+  finish(jobs, "reject");
+  const keptDuring = (action) => {
+    const run = queues.resend({ topic: "dead", max: 1, mayWrite: () => false, action });
+    const offset = queues.keptOffset(topicId, 0);
+    jobs.node.good(run);
+    return offset;
+  };
+  expect(["retry", "discard", "takeOvertaken"].map(keptDuring)).toEqual([0, 1, 1]);
+});
+
 test("a discard takes a letter without a queue", () => {
   const jobs = new Jobs({ deadLetter: "dead" });
   const { node } = jobs;

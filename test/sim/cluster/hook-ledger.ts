@@ -44,6 +44,7 @@ export class HookLedger {
   /** The timestamp of the last entry. */
   timeMs = 0;
   readonly #records = new Map<string, Stored[]>();
+  readonly #hookedIds = new Set<number>();
 
   /** All records of an event in a topic, from the oldest. */
   recordsOf(topicId: number, event: string): readonly Stored[] {
@@ -53,7 +54,7 @@ export class HookLedger {
   /** Judges the next entry, and the state after it. */
   take(header: EntryHeader, bytes: Uint8Array, state: TopicsState): void {
     this.timeMs = header.timestampMs;
-    if (header.kind === ENTRY_KIND.commands) this.#read(header, bytes, state);
+    if (header.kind === ENTRY_KIND.commands) this.#read(header, bytes);
     const size = [...state.hookEvents.values()].reduce((sum, events) => sum + events.size, 0);
     const where = `Entry ${header.index}`;
     claim(
@@ -70,7 +71,7 @@ export class HookLedger {
     }
   }
 
-  #read(header: EntryHeader, bytes: Uint8Array, state: TopicsState): void {
+  #read(header: EntryHeader, bytes: Uint8Array): void {
     const start = ENTRY_HEADER_BYTES + header.dataBytes;
     const end = start + header.commandBytes;
     const commands = new CommandCursor().reset(bytes, viewOf(bytes), start, end);
@@ -84,12 +85,14 @@ export class HookLedger {
           chunkBaseOffset,
         );
         data += chunkDataBytes;
-        while (HOOKED_TOPICS.includes(state.byId(topicId)?.name ?? "") && cursor.next())
+        while (this.#hookedIds.has(topicId) && cursor.next())
           this.#stored(header, topicId, partition, cursor);
         continue;
       }
       const command = commands.control();
-      if (command?.kind === "topicDeleted") {
+      if (command?.kind === "topicCreated" && HOOKED_TOPICS.includes(command.name))
+        this.#hookedIds.add(command.topicId);
+      else if (command?.kind === "topicDeleted") {
         for (const one of this.remembered)
           if (one.topicId === command.topicId) this.#forget(one, header, "gone");
       } else if (command?.kind === "keyedRemoved" && command.table === KEYED_TABLE.hookEvent) {

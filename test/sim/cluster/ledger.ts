@@ -133,6 +133,8 @@ export class Ledger {
   readonly #applier = new Applier(this.state, this.kv, 0);
   readonly #commands = new CommandCursor();
   readonly #cursor = new RecordCursor();
+  /** The ids of those in `JUDGED_APART`. The state no longer has one that is deleted later in the same entry. */
+  readonly #apartIds = new Set<number>();
   readonly #key = new KvReader();
   readonly #keyStates = new Map<string, Map<number, string | undefined>>();
   readonly #keyState = new Map<
@@ -229,7 +231,7 @@ export class Ledger {
         this.sizes.chunk(commands, records);
         if (commands.topicId === this.deadLettersId) this.#deadLetters(commands, bytes, data);
         else if (commands.topicId === this.compacted.id) this.compacted.chunk(commands, records);
-        else if (!JUDGED_APART.includes(this.state.byId(commands.topicId)?.name ?? ""))
+        else if (!this.#apartIds.has(commands.topicId))
           this.#chunk(commands, records, header.index);
         data += commands.chunkDataBytes;
       } else if (commands.kind === COMMAND.groupCommitted) this.#commit(commands);
@@ -425,6 +427,7 @@ export class Ledger {
           this.rocketId = command.topicId;
           return;
         }
+        if (JUDGED_APART.includes(command.name)) this.#apartIds.add(command.topicId);
         if (command.name === COMPACTED || JUDGED_APART.includes(command.name)) return;
         if (command.name === DEAD_LETTERS) {
           this.deadLettersId = command.topicId;

@@ -150,7 +150,10 @@ export class ScheduleLedger {
   take(header: EntryHeader, bytes: Uint8Array, accepted: readonly Accepted[]): void {
     if (header.timestampMs > this.timeMs)
       [this.#earlierMs, this.timeMs] = [this.timeMs, header.timestampMs];
-    const records = header.kind === ENTRY_KIND.commands ? this.#read(header, bytes) : [];
+    // An entry can write to a topic, and then delete it.
+    const deletedIds: number[] = [];
+    const records =
+      header.kind === ENTRY_KIND.commands ? this.#read(header, bytes, deletedIds) : [];
     const extract = (what: string, isIt: (record: Written) => boolean): void => {
       const at = records.findLastIndex(isIt);
       claim(at >= 0, `Entry ${header.index} lacks the record of ${what}`);
@@ -172,6 +175,7 @@ export class ScheduleLedger {
       one.isCommitted = true;
       for (const change of one.changes) this.#change(change, one.nowMs);
     }
+    for (const topicId of deletedIds) this.#deleted(topicId);
   }
 
   /** Checks that a state has the schedules of the model, and no others. */
@@ -192,7 +196,7 @@ export class ScheduleLedger {
   }
 
   /** Returns an entry's records in the schedules' topics. Follows those topics, and the timers that are forgotten. */
-  #read(header: EntryHeader, bytes: Uint8Array): Written[] {
+  #read(header: EntryHeader, bytes: Uint8Array, deletedIds: number[]): Written[] {
     const start = ENTRY_HEADER_BYTES + header.dataBytes;
     const end = start + header.commandBytes;
     const commands = new CommandCursor().reset(bytes, viewOf(bytes), start, end);
@@ -222,7 +226,7 @@ export class ScheduleLedger {
       const command = commands.control();
       if (command?.kind === "topicCreated" && TIMED_TOPICS.includes(command.name))
         this.#topics.set(command.topicId, command.name);
-      else if (command?.kind === "topicDeleted") this.#deleted(command.topicId);
+      else if (command?.kind === "topicDeleted") deletedIds.push(command.topicId);
       else if (command && "table" in command && command.table === KEYED_TABLE.schedule) {
         const isIt = ({ name }: Known) =>
           shortKeyOf(encodeText(name)).toHex() === command.key.toHex();

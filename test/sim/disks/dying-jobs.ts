@@ -52,7 +52,9 @@ export class DyingJobs {
     const [cluster, prng] = [this.#cluster, this.#prng];
     const leader = cluster.leader();
     const partition = prng.below(this.#partitions);
-    const value = contentOf(this.#jobs.size, 0, 1000 + prng.below(7000), 1);
+    // Letters take as much as their jobs. Those of a seed must fit into a part of one small segment, which is all that they get.
+    const bytes = isDying ? 300 + prng.below(2000) : 1000 + prng.below(7000);
+    const value = contentOf(this.#jobs.size, 0, bytes, 1);
     const waiter = leader.send(this.#topicId, value, { partition });
     cluster.until(() => leader.isAnswered(waiter));
     const [outcome] = leader.outcomes.get(waiter) ?? [];

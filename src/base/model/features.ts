@@ -22,7 +22,7 @@ export const FEATURE = {
   manyTopics: 10,
   /** A topic can be closed, and can expire (`topic-end.ts`). */
   topicEnds: 10,
-  /** The settings of a queue say which letters it may overtake (`overtaken-letters.ts`). */
+  /** The settings of a queue say that it may read the jobs of old letters by itself (`rereading.ts`). */
   rereadingQueues: 10,
 } as const;
 

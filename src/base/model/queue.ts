@@ -31,11 +31,8 @@ export interface QueueSettings {
   readonly mayLoseUnfinished?: true | undefined;
   /** Present if a request has turned the dead-letter topic off. */
   readonly mayLoseDead?: true | undefined;
-  /**
-   * The time of the queue's creation, if it began at the earliest record while letters waited in its dead-letter topic. It
-   * may read the jobs of older letters by itself (`overtaken-letters.ts`). It needs `FEATURE.rereadingQueues`.
-   */
-  readonly rereadsBeforeMs?: number | undefined;
+  /** Present until the first lease, if the queue began at the earliest record beside waiting letters. It needs `FEATURE.rereadingQueues`. */
+  readonly rereadsLetters?: true | undefined;
 }
 
 /** How far a work queue has read a partition, and how many of its jobs there did not end with an acknowledgement. */

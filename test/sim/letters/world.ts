@@ -20,7 +20,7 @@ const GROUPS = ["a", "b"];
 
 export const LETTER_PLANTED = {
   /** A new queue that runs a job by itself keeps the job's old letter. */
-  no_overtaking: {
+  no_rereading: {
     violation: /lists other jobs/,
     hint: 3,
     plant: () => replace<object>(FEATURE, { rereadingQueues: Infinity }),
@@ -165,13 +165,14 @@ class World {
     const due = this.#due.get(group);
     if (due === undefined) return 0;
     const { messages } = this.#site.change("/broker/lease", { topic: TOPIC, group, limit });
+    // A job that is due is not dead. Only a new queue can have both, until its first lease.
+    this.#letters = this.#letters.filter((one) => one.group !== group || !due.has(one.record));
     for (const { offset, headers, lease } of messages) {
       const record = this.#records[offset];
       ok(
         record?.id === headers.id && due.delete(record),
         `Job ${headers.id} is not due in ${group}`,
       );
-      this.#letters = this.#letters.filter((one) => one.group !== group || one.record !== record);
       const dies = this.#prng.chance(deadShare);
       const end = dies ? { reject: [{ lease }] } : { ack: [lease] };
       this.#site.change("/broker/settle", { topic: TOPIC, group, ...end });

@@ -44,7 +44,8 @@ interface Count {
   readonly queues: readonly Queue[];
   /** Where the reading of each partition begins. */
   readonly starts: readonly number[];
-  readonly beganMs: number;
+  /** The time that its reads have taken. */
+  readMs: number;
   next: PartitionOffset;
   reading: Promise<void> | undefined;
 }
@@ -160,7 +161,7 @@ export class LetterCounts {
       tally: { steps, passed, ends, shares, unreadable: base?.unreadable ?? 0 },
       queues,
       starts: base?.ends ?? [],
-      beganMs: this.#deps.replica.clock.monotonicMs(),
+      readMs: 0,
       next: { partition: 0, offset: base?.ends[0] ?? 0 },
       reading: undefined,
     };
@@ -169,13 +170,20 @@ export class LetterCounts {
   }
 
   #readMore(topic: Topic, count: Count): Promise<void> {
-    count.reading ??= this.#deps.search.waiting(topic, count.next).then(
-      (letters) => this.#take(topic, count, letters),
-      (error: unknown) => {
-        if (!(error instanceof DamagedRecords)) throw error;
-        this.#end(topic, count, undefined);
-      },
-    );
+    const { search, replica } = this.#deps;
+    const beganMs = replica.clock.monotonicMs();
+    count.reading ??= search
+      .waiting(topic, count.next)
+      .finally(() => {
+        count.readMs += replica.clock.monotonicMs() - beganMs;
+      })
+      .then(
+        (letters) => this.#take(topic, count, letters),
+        (error: unknown) => {
+          if (!(error instanceof DamagedRecords)) throw error;
+          this.#end(topic, count, undefined);
+        },
+      );
     return count.reading;
   }
 
@@ -205,7 +213,7 @@ export class LetterCounts {
     if (this.#counts.get(topic) !== count) return;
     this.#counts.delete(topic);
     const nowMs = this.#deps.replica.clock.monotonicMs();
-    this.#againMs.set(topic, nowMs + this.#tuning.lettersRestFactor * (nowMs - count.beganMs));
+    this.#againMs.set(topic, nowMs + this.#tuning.lettersRestFactor * count.readMs);
     // A letter that was taken during the count would be missed by it, and by the counters too.
     if (tally?.steps === this.#deps.redrive.stepsOf(topic)) this.#tallies.set(topic, tally);
   }

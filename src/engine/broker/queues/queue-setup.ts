@@ -163,13 +163,13 @@ export class QueueSetup {
     }, topicName);
   }
 
-  /** The settings of a new queue that begins at the earliest record, and so may overtake the letters of an earlier one. */
+  /** The settings of a new queue that begins at the earliest record, and so may read the dead jobs of an earlier one. */
   #rereading(settings: QueueSettings): QueueSettings {
-    const { state, writes } = this.#replica;
+    const { state } = this.#replica;
     const letters = state.byName(settings.deadLetter);
-    const mayOvertake = letters !== undefined && hasWaitingLetters(state, letters);
-    return mayOvertake && state.featureLevel >= FEATURE.rereadingQueues
-      ? { ...settings, rereadsBeforeMs: writes.entryMs }
+    const hasLetters = letters !== undefined && hasWaitingLetters(state, letters);
+    return hasLetters && state.featureLevel >= FEATURE.rereadingQueues
+      ? { ...settings, rereadsLetters: true }
       : settings;
   }
 

@@ -63,7 +63,6 @@ import { LeaseGrace } from "./lease-grace.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
 import { LetterCounts } from "./letter-counts.ts";
 import { Merging } from "./merging.ts";
-import { OvertakenLetters } from "./overtaken-letters.ts";
 import { QueueAdmin } from "./queue-admin.ts";
 import { QueueChanges } from "./queue-changes.ts";
 import { QueueCounts } from "./queue-counts.ts";
@@ -72,6 +71,7 @@ import { lagOf, type NamedQueueStatus, type QueueStatus, QueueStatuses } from ".
 import { ReadAhead } from "./read-ahead.ts";
 import type { ReadRecords } from "./record-range.ts";
 import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
+import { Rereading } from "./rereading.ts";
 import { notALease, Settling } from "./settling.ts";
 import { Stalls } from "./stalls.ts";
 import { QueueSweeper } from "./sweeper.ts";
@@ -125,7 +125,7 @@ export class Queues {
   readonly #search: JobSearch;
   readonly #kept: KeptJobs;
   readonly #letters: LetterCounts;
-  readonly #overtaken: OvertakenLetters;
+  readonly #rereading: Rereading;
   readonly #unused: UnusedLetters;
   readonly #setup: QueueSetup;
 
@@ -177,7 +177,7 @@ export class Queues {
     const dead = { replica, search: this.#search, redrive: this.#redrive };
     const letters = new LetterCounts(dead, tuning);
     this.#letters = letters;
-    this.#overtaken = new OvertakenLetters(replica, this.#redrive, tuning);
+    this.#rereading = new Rereading({ replica, controls, redrive: this.#redrive });
     this.#unused = new UnusedLetters(replica, controls, tuning);
     this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, letters }, tuning);
     this.firingRetries = new FiringRetries(replica, changes, grace);
@@ -246,12 +246,19 @@ export class Queues {
   lease(request: LeaseRequest): { readonly leased: Promise<Leased>; readonly leave: () => void } {
     let leave: (() => void) | undefined;
     let hasLeft = false;
-    const leased = this.#settledFind(request, request.later).then((found) => {
-      if (!found.ok) return found;
+    const join = (queues: [Queue, ...Queue[]]): Promise<Leased> => {
       const asked = hasLeft ? { ...request, isWaiting: false } : request;
-      const joined = this.#workers.join(found.value, asked);
+      const joined = this.#workers.join(queues, asked);
       leave = joined.leave;
       return joined.leased;
+    };
+    const leased = this.#settledFind(request, request.later).then((found) => {
+      if (!found.ok) return found;
+      const rereading = this.#rereading.before(found.value);
+      if (rereading === undefined) return join(found.value);
+      return rereading
+        .then(() => this.#settledFind(request, request.later))
+        .then((again) => (again.ok ? join(again.value) : again));
     });
     return {
       leased,
@@ -511,7 +518,6 @@ export class Queues {
     else if (this.#replica.isLeading) {
       this.#sweeper.note(queue);
       this.#counts.note(queue);
-      this.#overtaken.note(queue);
     }
   };
 
@@ -530,7 +536,6 @@ export class Queues {
     this.#sweeper.tick();
     this.#kept.tick();
     this.#letters.tick();
-    this.#overtaken.tick();
     this.#unused.tick();
     this.#counts.tick();
     this.#replica.state.queues.sweep(this.#tuning.queueStepJobsMax);

@@ -89,10 +89,10 @@ export interface RedriveRequest {
   readonly max: number;
   readonly only?: LetterFilter;
   /**
-   * `retry`, the default, brings the jobs back, and `discard` does not. `takeOvertaken` passes the letters whose jobs the
-   * queue has got by itself. It counts them as skipped, and also those that the queue will get.
+   * `retry`, the default, brings the jobs back, and `discard` does not. `takeUnread` takes only the letters whose records
+   * their queue has yet to read (`rereading.ts`).
    */
-  readonly action?: "retry" | "discard" | "takeOvertaken";
+  readonly action?: "retry" | "discard" | "takeUnread";
   /** Whether the client that requests the redrive may write to a topic. */
   readonly mayWrite: (queue: { readonly topic: string; readonly group: string }) => boolean;
 }
@@ -186,7 +186,8 @@ export class Redrive {
     return term.outcomeOf(this.#run(run)).finally(() => {
       this.#running -= 1;
       this.reviving -= Number(isReviving(request));
-      this.#countStep(from);
+      // A count that began before the last progress was applied has missed it.
+      if (run.left < request.max) this.#countStep(from);
       // The marks of the letters that it has passed can go.
       const marks = this.#marksOf(run);
       if (marks !== undefined) this.#deps.wakeups.wake(marks);
@@ -221,7 +222,6 @@ export class Redrive {
   async #step(run: Run): Promise<Refusal | undefined> {
     const { term } = run;
     await term.settled();
-    this.#countStep(run.from);
     return this.#findLetters(run) ? this.#sendSome(run) : undefined;
   }
 
@@ -315,8 +315,7 @@ export class Redrive {
     const queue = this.#ownerOf(run, origin);
     if (queue === undefined) return "leave";
     if (action === "retry") return "take";
-    if (!isInherited(letter, queue)) return "ignore";
-    if (isAhead(origin, queue)) return "leave";
+    if (origin.offset < queue.nextOf(origin.partition)) return "ignore";
     return (await term.after(this.#revival.isStored(letter, origin, queue))) ? "pass" : "ignore";
   }
 
@@ -350,10 +349,6 @@ export class Redrive {
     if (refusal !== undefined) return refusal;
     if (queue === undefined || this.#ownerOf(run, origin) !== queue) {
       this.#leave(run, "leave");
-      return undefined;
-    }
-    if (isStored && isInherited(letter, queue) && !isAhead(origin, queue)) {
-      this.#count(run, "skipped");
       return undefined;
     }
     const believed = { letter, origin, queue, isStored: isStored === true };
@@ -390,6 +385,7 @@ export class Redrive {
     const { changes, groupCommits } = this.#deps;
     const { from, partition, offset } = run;
     const marks = run.hasGap ? this.#marksOf(run) : undefined;
+    this.#countStep(from);
     if (marks === undefined) groupCommits.add(from.id, partition, GROUP, offset);
     else changes.track(marks, newJob(partition, offset, 0, 0), HELD.first);
   }
@@ -419,14 +415,7 @@ export class Redrive {
   }
 }
 
-/** Whether a letter is older than a queue that may overtake it. The log's clock can stand still, so equal times do not count. */
-const isInherited = (letter: TimedRecord, { settings }: Queue): boolean =>
-  letter.timestampMs < (settings.rereadsBeforeMs ?? 0);
-
 const isReviving = ({ action = "retry" }: RedriveRequest): boolean => action === "retry";
-
-const isAhead = ({ partition, offset }: Origin, queue: Queue): boolean =>
-  offset >= queue.nextOf(partition);
 
 const tooManyMarks = ({ name }: Topic): Refusal =>
   refuse(

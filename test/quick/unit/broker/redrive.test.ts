@@ -306,7 +306,7 @@ test("only a redrive that brings jobs back holds retention", () => {
     jobs.node.good(run);
     return offset;
   };
-  expect(["retry", "discard", "takeOvertaken"].map(keptDuring)).toEqual([0, 1, 1]);
+  expect(["retry", "discard", "takeUnread"].map(keptDuring)).toEqual([0, 1, 1]);
 });
 
 test("a discard takes a letter without a queue", () => {
@@ -339,23 +339,23 @@ test.each(["earliest", "latest"] as const)(
   },
 );
 
-test.each([0, 2000])(
-  "a job that a new queue has finished by itself is not retried %d ms later",
-  (laterMs) => {
+test.each(["at once", "after its record is deleted", "in the next queue of its name"])(
+  "a job that a new queue has finished by itself is not retried %s",
+  (when) => {
     const jobs = new Jobs({ deadLetter: "dead" });
     jobs.put("order");
     finish(jobs, "reject");
     jobs.node.good(jobs.node.broker.deleteGroup(QUEUE));
     createAgain(jobs, "earliest");
+    jobs.node = jobs.node.crashed();
     expect(finish(jobs, "ack")).toEqual([0]);
-    if (laterMs > 0) {
-      jobs.node = jobs.node.crashed();
-      const endMs = jobs.node.broker.now() + laterMs;
-      jobs.node.until(() => jobs.node.broker.now() >= endMs);
-      expect(deadCount(jobs)).toBe(0);
+    if (when.includes("deleted")) deleteAll(jobs);
+    if (when.includes("next")) {
+      jobs.node.good(jobs.node.broker.deleteGroup(QUEUE));
+      createAgain(jobs, "latest");
     }
 
-    expect([redrive(jobs).redriven, finish(jobs, "ack"), deadCount(jobs)]).toEqual([0, [], 0]);
+    expect([deadCount(jobs), redrive(jobs).redriven, finish(jobs, "ack")]).toEqual([0, 0, []]);
   },
 );
 

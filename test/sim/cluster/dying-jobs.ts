@@ -129,8 +129,9 @@ export class DyingJobs {
     if (leader && this.#prng.chance(0.25)) world.processDies(leader, "on a full disk");
     const { records } = world.ledger;
     const begin = (client: Client): void => {
-      // Background work can find a little room, so retention must also have passed a dead job.
-      const hasPassed = topic.partitions.some(({ floor }) => floor > 0);
+      // Background work can find a little room, so retention must also have passed a dead job, unless tiering has moved it.
+      const packedEnds = world.ledger.state.byId(topic.id)?.packedEnd ?? [];
+      const hasPassed = topic.partitions.some(({ floor }, at) => floor > 0 || packedEnds[at] > 0);
       const hasRoom = hasPassed && this.#leader !== undefined && !this.#isFull;
       if (client.id === 0) this.#work(client, diesBelow);
       else if (hasRoom) clients.produce(client, topic);

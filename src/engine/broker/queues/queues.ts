@@ -125,7 +125,6 @@ export class Queues {
   readonly #search: JobSearch;
   readonly #kept: KeptJobs;
   readonly #letters: LetterCounts;
-  readonly #rereading: Rereading;
   readonly #unused: UnusedLetters;
   readonly #setup: QueueSetup;
 
@@ -162,13 +161,17 @@ export class Queues {
     const deps = { replica, changes, readAhead, backlogs, merging, giveUp, tuning };
     const handOut = new HandOut(deps);
     const cancellations = new Cancellations({ replica, changes, shares }, tuning);
-    this.#workers = new WaitingWorkers({ replica, wakeups, handOut, changes, grace }, tuning);
-    this.#sweeper = new QueueSweeper(
-      { replica, wakeups, changes, backlogs, cancellations, kept, grace },
-      tuning,
-    );
     this.#redrive = new Redrive(
       { replica, controls, groupCommits, changes, read, rules, wakeups },
+      tuning,
+    );
+    const rereading = new Rereading({ replica, controls, wakeups, redrive: this.#redrive });
+    this.#workers = new WaitingWorkers(
+      { replica, wakeups, handOut, changes, grace, rereading },
+      tuning,
+    );
+    this.#sweeper = new QueueSweeper(
+      { replica, wakeups, changes, backlogs, cancellations, kept, grace },
       tuning,
     );
     this.#search = new JobSearch(replica, read, tuning);
@@ -177,7 +180,6 @@ export class Queues {
     const dead = { replica, search: this.#search, redrive: this.#redrive };
     const letters = new LetterCounts(dead, tuning);
     this.#letters = letters;
-    this.#rereading = new Rereading({ replica, controls, redrive: this.#redrive });
     this.#unused = new UnusedLetters(replica, controls, tuning);
     this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, letters }, tuning);
     this.firingRetries = new FiringRetries(replica, changes, grace);
@@ -246,19 +248,12 @@ export class Queues {
   lease(request: LeaseRequest): { readonly leased: Promise<Leased>; readonly leave: () => void } {
     let leave: (() => void) | undefined;
     let hasLeft = false;
-    const join = (queues: [Queue, ...Queue[]]): Promise<Leased> => {
-      const asked = hasLeft ? { ...request, isWaiting: false } : request;
-      const joined = this.#workers.join(queues, asked);
-      leave = joined.leave;
-      return joined.leased;
-    };
     const leased = this.#settledFind(request, request.later).then((found) => {
       if (!found.ok) return found;
-      const rereading = this.#rereading.before(found.value);
-      if (rereading === undefined) return join(found.value);
-      return rereading
-        .then(() => this.#settledFind(request, request.later))
-        .then((again) => (again.ok ? join(again.value) : again));
+      const asked = hasLeft ? { ...request, isWaiting: false } : request;
+      const joined = this.#workers.join(found.value, asked);
+      leave = joined.leave;
+      return joined.leased;
     });
     return {
       leased,

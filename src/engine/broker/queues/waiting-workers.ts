@@ -94,6 +94,8 @@ interface Dependencies {
   readonly handOut: HandOut;
   readonly changes: QueueChanges;
   readonly grace: LeaseGrace;
+  /** See `rereading.ts`. */
+  readonly rereading: { holds(queue: Queue): boolean };
 }
 
 /** The waiting workers of all work queues. */
@@ -103,12 +105,17 @@ export class WaitingWorkers {
   readonly #handOut: HandOut;
   readonly #changes: QueueChanges;
   readonly #grace: LeaseGrace;
+  readonly #rereading: Dependencies["rereading"];
   readonly #tuning: BrokerTuning;
   readonly #rates: Rates;
   /** The workers of each queue that has any, the first to come first. */
   readonly #workers = new Map<Queue, Set<Worker>>();
 
-  constructor({ replica, wakeups, handOut, changes, grace }: Dependencies, tuning: BrokerTuning) {
+  constructor(
+    { replica, wakeups, handOut, changes, grace, rereading }: Dependencies,
+    tuning: BrokerTuning,
+  ) {
+    this.#rereading = rereading;
     this.#changes = changes;
     this.#grace = grace;
     this.#replica = replica;
@@ -204,6 +211,7 @@ export class WaitingWorkers {
       this.#wakeups.wakeAt(queue, Math.min(writes.entryMs + waitMs, queue.tracked.nextMoveMs));
       return "empty";
     }
+    if (this.#rereading.holds(queue)) return "changing";
     // Most queues that a worker of tasks names have no job at all.
     const isBare = queue.tracked.size === 0 && !this.#changes.isFreeing(queue);
     if (isBare && topic.reservedOffset.every((end, partition) => queue.nextOf(partition) >= end))

@@ -359,6 +359,18 @@ test.each(["at once", "after its record is deleted", "in the next queue of its n
   },
 );
 
+test("a lease of a new queue that is paused ends no letter", () => {
+  const jobs = new Jobs({ deadLetter: "dead" });
+  const { node } = jobs;
+  jobs.put("order");
+  finish(jobs, "reject");
+  node.good(node.broker.deleteGroup(QUEUE));
+  createAgain(jobs, "earliest");
+  node.good(node.broker.queues.admin.pause({ ...QUEUE, key: undefined, isPaused: true }));
+
+  expect([finish(jobs, "ack"), deadCount(jobs)]).toEqual([[], 1]);
+});
+
 /** Lets job 0 die in two topics of the same name, with the same value. */
 function twoLettersOfOnePlace(): Jobs {
   const jobs = new Jobs({ deadLetter: "dead" });

@@ -833,7 +833,11 @@ export class Clients {
     produce.fate = "stored";
     produce.said = at;
     // Check after the current event: a node answers a committed write in the same event loop pass that applies it.
-    this.#world.afterwards(node, () => produce.checkStored());
+    // A former leader with a stalled disk answers before any node has applied the entry. Only the final check can judge that.
+    this.#world.afterwards(node, () => {
+      if (produce.stored !== undefined || !node.replica?.diskWatch.isStalling)
+        produce.checkStored();
+    });
   }
 
   /** Handles an error reply to a produce request. */

@@ -20,21 +20,14 @@ const FULL_MS = 700;
 /** Tiering can keep the disks from filling. */
 const WRITES_MAX = 400;
 const PAUSE_MS = 30;
-const MANY_JOBS_A_LEASE = {
-  queueReadAheadBytes: 256 << 10,
-  queueReadAheadMax: 1000,
-  queueMessagesMax: 1000,
-};
 
-/** Segments that hold many leases and acknowledgements, as those of production do, and records that fill them soon. */
+/** Segments that hold many leases and acknowledgements, as those of production do, records that fill them soon, and the three segments that production keeps in reserve. */
 export const withDyingJobs = (plan: ClusterPlan): ClusterPlan => ({
   ...plan,
   valueBytesMax: 4000,
   voters: 3,
   latencyMsMax: Math.min(plan.latencyMsMax, 5),
-  // With one job in each lease, a hundred leases would fill such a segment before retention has passed one file.
-  tuning: { ...plan.tuning, broker: { ...plan.tuning.broker, ...MANY_JOBS_A_LEASE } },
-  limits: { ...plan.limits, segmentBytes: SEGMENT_BYTES, reserveBytes: 2 * SEGMENT_BYTES },
+  limits: { ...plan.limits, segmentBytes: SEGMENT_BYTES, reserveBytes: 3 * SEGMENT_BYTES },
 });
 
 /** Runs and checks that course of events. */

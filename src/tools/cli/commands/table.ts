@@ -180,7 +180,7 @@ export const CLIENT_COMMANDS = {
       },
       "short-rows": { summary: "Fill rows that have too few cells with null." },
       "keep-headers": { summary: "Store rows that repeat the header." },
-      "keep-total": { summary: "Store a last row that looks like a total." },
+      "keep-total": { summary: "Store totals as rows." },
       "no-trim": { summary: "Keep the spaces around cells, even if the header has such." },
       quotes: { summary: "Read a quoted cell as one, even if it looks like several rows." },
       "no-quotes": { summary: "Read quotes in a table as ordinary characters." },

@@ -1,4 +1,4 @@
-// Splits a stream of CSV into rows of cells with their lines, and finds the separator and the header of a table.
+// Splits a stream of CSV into rows of cells with their lines, and finds the separator of a table.
 
 import Papa from "papaparse";
 import { lineFeedsIn } from "../../../base/lib/text/lines.ts";
@@ -20,7 +20,6 @@ export interface Dialect {
 /** In the order in which they win a tie: commas are the most likely to be part of the values. */
 const SEPARATORS = ["\t", ";", "|", ","];
 const SAMPLE_ROWS = 200;
-const PREAMBLE_ROWS_MAX = 30;
 /** Excel's first line that names the separator. */
 const SEPARATOR_LINE = /^"?sep=(.)"?[,;\t]*\n/i;
 
@@ -31,7 +30,8 @@ const parse = (text: string, dialect: Dialect, hasMore: boolean): Papa.ParseResu
     fastMode: !dialect.hasQuotes,
   }).parse(text, 0, hasMore);
 
-const isFilled = (cell: string): boolean => cell.trim() !== "";
+/** Whether a cell has more than spaces. */
+export const isFilled = (cell: string): boolean => cell.trim() !== "";
 
 function rowsOf(data: readonly string[][], first: number): { rows: Cells[]; next: number } {
   const rows: Cells[] = [];
@@ -89,7 +89,10 @@ export function sampleOf(head: string, dialect: Dialect): readonly Cells[] {
 }
 
 /** The most frequent number, and of those the largest. */
-function usualOf(numbers: readonly number[]): { readonly value: number; readonly count: number } {
+export function usualOf(numbers: readonly number[]): {
+  readonly value: number;
+  readonly count: number;
+} {
   const groups = Array.from(Map.groupBy(numbers, Number), ([value, all]) => ({
     value,
     count: all.length,
@@ -114,72 +117,4 @@ export function separatorOf(head: string, hasQuotes: boolean): string {
       `Both ${shown(best.separator)} and ${shown(next.separator)} fit between the cells: --separator decides`,
     );
   return best !== undefined && best.count > 0 ? best.separator : ",";
-}
-
-/** A number, a date or a time. */
-const isValue = (cell: string): boolean => /^\s*-?\d[\d.,:/TZ -]*$/.test(cell);
-/** Signs for a missing number say nothing about a row. */
-const isTelling = (cell: string): boolean =>
-  !/^\s*(n\/?a|nan|null|none|\\N|[-?.]*)\s*$/i.test(cell);
-const widthOf = ({ cells }: Cells): number => cells.findLastIndex(isFilled) + 1;
-
-/** The number of values in the fullest column that has a text in this row, and only values below. 0 if the row has a number in any spelling. */
-function valuesBelow(sample: readonly Cells[], at: number): number {
-  const { cells = [] } = sample[at] ?? {};
-  if (cells.some((cell) => /^\P{L}*\d/u.test(cell))) return 0;
-  const below = sample.slice(at + 1);
-  return cells.reduce((most, name, column) => {
-    if (!isTelling(name)) return most;
-    const all = below.map((row) => row.cells[column] ?? "").filter(isTelling);
-    return all.every(isValue) ? Math.max(most, all.length) : most;
-  }, 0);
-}
-
-/** Whether a cell of the header is a value, an address, or a text that a row below has in the same column. */
-function isData(cell: string, column: number, header: Cells, sample: readonly Cells[]): boolean {
-  if (isValue(cell) || /^\s*(\S+@\S+\.\w+|https?:\/\/\S+)\s*$/.test(cell)) return true;
-  // Files that were joined repeat the whole header, perhaps after a byte order mark.
-  const isOther = ({ cells, line }: Cells): boolean =>
-    line > header.line && cells.some((one, at) => one.trim() !== header.cells[at]?.trim());
-  return isTelling(cell) && sample.some((row) => row.cells[column] === cell && isOther(row));
-}
-
-/**
- * The row with the names of the columns, which is the first. Throws `BadInput` if it looks like a title or like
- * data, or a lower row like names.
- */
-export function headerOf(sample: readonly Cells[]): Cells | undefined {
-  const width = usualOf(sample.map(widthOf)).value;
-  const isTitle = (row: Cells): boolean => {
-    const isLone = row.cells.length > 2 && row.cells.filter(isFilled).length === 1;
-    if (isLone && width > 1 && row === sample[0]) return true;
-    const used = widthOf(row);
-    return used < width && (used === 1 || used * 2 <= width);
-  };
-  const first = sample.findIndex((row) => !isTitle(row));
-  const at = sample
-    .slice(0, PREAMBLE_ROWS_MAX)
-    .findIndex((_, i) => i >= first && valuesBelow(sample, i) > 0);
-  const [header, lower] = [sample[first], at > first ? sample[at] : undefined];
-  if (header === undefined) return undefined;
-  const value = header.cells.find((cell, column) => isData(cell, column, header, sample));
-  const likely = new Set(lower === undefined ? [sample[0] ?? header, header] : [lower]);
-  const options = [...likely].map(({ line }) => `--header-line ${line}`).join(" or ");
-  if (value !== undefined)
-    throw new BadInput(
-      `has ${shown(value)} as the name of a column: give the line of the names, like ${options}, or the names with --columns`,
-      header.line,
-    );
-  const doubt = ({ line }: Cells, sign: string): BadInput =>
-    new BadInput(
-      `${sign}: give the line with the names of the columns, --header-line ${line} or --header-line ${header.line}`,
-      line,
-    );
-  const wider = sample.slice(first).find((row) => widthOf(row) >= width);
-  if (lower !== undefined && valuesBelow(sample, at) > 1)
-    throw doubt(lower, "has text above a column of numbers");
-  if (wider !== undefined && wider.line > header.line + 1 && !wider.cells.some(isValue))
-    throw doubt(wider, "is the first as wide as the table");
-  if (first > 0) throw doubt(sample[0] as Cells, "is a title or a short header");
-  return header;
 }

@@ -64,6 +64,11 @@ function looseNumberOf(text: string): string | undefined {
   return Number.isFinite(Number(number)) ? number : undefined;
 }
 
+function isAscendingPair(cell: string): boolean {
+  const [, first, second] = /^([1-9]\d*),([1-9]\d*)$/.exec(cell) ?? [];
+  return Number(first) < Number(second);
+}
+
 /** A value and its line, for a message. */
 interface Example {
   readonly cell: string;
@@ -93,6 +98,8 @@ export class Column {
   /** The first value with each currency sign. */
   readonly #currencies = new Map<string, Example>();
   #hasClearFraction = false;
+  /** Whether each comma may stand in a list of ascending ids, like `3,10`. */
+  #mayBeLists = true;
   #hasOnlyBooleans = true;
   /** Undefined: the column is text. */
   #decimal: Decimal | undefined;
@@ -141,6 +148,7 @@ export class Column {
     if (isPoint || isComma || NUMBER_LIKE.test(cell)) this.#numberLike += 1;
     else this.#seeWord(cell, line);
     if (!(isPoint || isComma)) this.#neither ??= { cell, line };
+    if (isComma && !isPoint) this.#mayBeLists &&= isAscendingPair(cell);
     if (isPoint === isComma || this.#hasClearFraction) return;
     if (AMBIGUOUS.test(bare(cell))) this.#ambiguous ??= { cell, line };
     else this.#hasClearFraction = true;
@@ -157,11 +165,11 @@ export class Column {
   /**
    * Decides the type. Returns what the user should know, as a text that continues "The column …". Throws `BadInput` if it
    * should hold numbers, and does not.
-   * @param signs The decimal signs that need no proof (`usual`), and that the column's own values may prove (`possible`).
+   * @param signs The decimal signs that need no proof (`usual`), and whether a comma may make a list.
    */
   settle(signs: {
     readonly usual: readonly Decimal[];
-    readonly possible: readonly Decimal[];
+    readonly mayHaveLists: boolean;
   }): string | undefined {
     const { isNumbers, decimal: given } = this.#reading;
     if (this.type === "boolean" || (this.isEmpty && !isNumbers)) return undefined;
@@ -179,7 +187,7 @@ export class Column {
     } else if (given === undefined) {
       if (this.#ambiguous && !this.#hasClearFraction && !signs.usual.includes(decimal))
         uncertainty = `${describeExample(this.#ambiguous)}, a fraction or thousands; ${DECIDES}`;
-      else if (point !== undefined && !signs.possible.includes(decimal))
+      else if (point !== undefined && signs.mayHaveLists && this.#mayBeLists)
         uncertainty = `${describeExample(point)}, a fraction or a list; --decimal comma makes numbers of it`;
       this.isDoubtful = uncertainty !== undefined;
     }

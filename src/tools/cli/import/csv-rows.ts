@@ -2,9 +2,11 @@
 
 import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
-import { type Cells, cellsOf, type Dialect, headerOf, sampleOf, separatorOf } from "./csv-cells.ts";
+import { type Cells, cellsOf, type Dialect, sampleOf, separatorOf } from "./csv-cells.ts";
 import { Column, type Decimal } from "./csv-column.ts";
+import { headerOf, noteOfTitles, withoutComments } from "./csv-header.ts";
 import { Nulls } from "./csv-nulls.ts";
+import { findTotals } from "./csv-totals.ts";
 import { checkKey, MEASURED_CHARS_MIN, type Row, type Rows } from "./rows.ts";
 import type { Listener, Source } from "./source.ts";
 
@@ -12,7 +14,7 @@ import type { Listener, Source } from "./source.ts";
 export interface TableOptions {
   readonly separator: string | undefined;
   readonly hasQuotes: boolean;
-  /** Whether the user has confirmed the quotes, and a last row that looks like a total. */
+  /** Whether the user has confirmed the quotes, and that totals are rows. */
   readonly trustsQuotes: boolean;
   readonly keepsTotal: boolean;
   readonly headerLine: number | undefined;
@@ -41,10 +43,13 @@ interface Layout {
   readonly labels: readonly string[];
   /** Whether the header has spaces around its separators, which then are no part of any value. */
   readonly isPadded: boolean;
+  /** Replaces the doubts about types, if the row below the header may have caused them. */
+  readonly ofUnits?: BadInput | undefined;
+  /** Whether a line has a total, or a footnote below it. */
+  readonly isLeftOut?: (line: number) => boolean;
 }
 
 const COLUMNS_MAX = 16_384;
-const TOTAL = /^(grand )?(totals?|sum|summe|gesamt)\b/i;
 
 /** Checks all rows of a table, and decides the types of its columns. Throws `BadInput`. @param head The start of its text. */
 export async function csvRows(
@@ -53,7 +58,18 @@ export async function csvRows(
   options: TableOptions,
   { note }: Listener,
 ): Promise<Rows> {
-  return typedRows(source, await layoutOf(source, head, options, note), options, note);
+  const layout = await layoutOf(source, head, options, note);
+  if (options.keepsTotal) return typedRows(source, layout, options, note);
+  // Totals come first, because their labels must not decide a column's type. They and their footnotes may be short.
+  const data = dataOf(
+    source,
+    layout,
+    { ...options, takesShortRows: true, trustsQuotes: true },
+    note,
+  );
+  const decimal = options.decimal ?? (layout.dialect.separator === ";" ? "comma" : "point");
+  const isLeftOut = await findTotals(data, decimal, note);
+  return typedRows(source, { ...layout, isLeftOut }, options, note);
 }
 
 /** The rows of a table, of which the first `countMax` are checked and decide the types. */
@@ -72,7 +88,6 @@ async function typedRows(
   const nulls = new Nulls(options.nulls, names);
   let [count, keyless, longestSize] = [0, 0, -1];
   let longest: Cells | undefined;
-  let last: Cells | undefined;
   for await (const rows of dataOf(source, layout, options, note)) {
     for (const row of rows.slice(0, countMax - count)) {
       let chars = 0;
@@ -87,18 +102,12 @@ async function typedRows(
         chars < MEASURED_CHARS_MIN ? chars : Buffer.byteLength(JSON.stringify(row.cells));
       if (size > longestSize) [longest, longestSize] = [row, size];
       if (keyAt >= 0 && keyOf(row, keyAt, nulls) === undefined) keyless += 1;
-      last = row;
       count += 1;
     }
   }
   const isWhole = countMax === Number.POSITIVE_INFINITY;
-  if (isWhole && !options.keepsTotal && TOTAL.test(last?.cells[0] ?? ""))
-    throw new BadInput(
-      "looks like a total: delete it, or store it as a row with --keep-total",
-      last?.line,
-    );
   const kept = columns.filter(({ at, column }) => layout.labels[at] !== "" || !column.isEmpty);
-  const hasCommas = kept.some(({ column }) => column.hasCommas);
+  const hasCommas = kept.some(({ at, column }) => column.hasCommas && !texts.includes(at));
   const signs = decimalSigns(layout.dialect, hasCommas);
   const doubts: string[] = [];
   for (const { name, at, column } of kept) {
@@ -108,7 +117,7 @@ async function typedRows(
     if (column.isDoubtful) doubts.push(`The column ${shown(name)} ${remark}`);
     else note(`The column ${shown(name)} ${remark}`);
   }
-  if (isWhole && doubts.length > 0) throw new BadInput(doubts.join("\n"));
+  if (isWhole && doubts.length > 0) throw layout.ofUnits ?? new BadInput(doubts.join("\n"));
   if (count > 0) for (const sentence of notesOfStrings(kept, texts, gaps)) note(sentence);
   const isText = (at: number): boolean =>
     columns[at]?.column.type === "text" && !columns[at].column.isEmpty;
@@ -207,12 +216,12 @@ function keyOf({ cells, line }: Cells, at: number, nulls: Nulls): string | undef
 }
 
 /**
- * What the separator says about decimal signs. Semicolons are the separators of countries with decimal commas. Elsewhere
- * a comma may as well make a list. A column with such commas casts doubt on the others, and proves nothing.
+ * What the separator says about decimal signs. Semicolons are the separators of countries with decimal commas. Between
+ * commas, quotes are how a spreadsheet saves them. Elsewhere a comma may as well make a list. A column with such commas casts doubt on the others, and proves nothing.
  */
 function decimalSigns({ separator }: Dialect, hasCommas: boolean): Parameters<Column["settle"]>[0] {
-  if (separator === ";") return { usual: [], possible: ["point", "comma"] };
-  return { usual: separator !== "," && hasCommas ? [] : ["point"], possible: ["point"] };
+  if (separator === ";") return { usual: [], mayHaveLists: false };
+  return { usual: hasCommas ? [] : ["point"], mayHaveLists: separator !== "," };
 }
 
 function indexOf(names: readonly string[], option: string, name: string): number {
@@ -240,14 +249,18 @@ async function layoutOf(
   { hasQuotes, headerLine, names, ...options }: TableOptions,
   note: Listener["note"],
 ): Promise<Layout> {
-  const table = head
-    .split("\n")
-    .slice((headerLine ?? 1) - 1)
-    .join("\n");
-  const dialect = {
-    separator: options.separator ?? separatorOf(table, hasQuotes),
+  const dialectOf = (text: string): Dialect => ({
+    separator: options.separator ?? separatorOf(text, hasQuotes),
     hasQuotes,
-  };
+  });
+  const table =
+    (headerLine ?? names) === undefined
+      ? withoutComments(head, dialectOf)
+      : head
+          .split("\n")
+          .slice((headerLine ?? 1) - 1)
+          .join("\n");
+  const dialect = dialectOf(table);
   const sample = sampleOf(table, dialect);
   if (names !== undefined && headerLine === undefined)
     return {
@@ -257,7 +270,9 @@ async function layoutOf(
       labels: names,
       isPadded: false,
     };
-  const firstLine = headerLine ?? headerOf(sample)?.line ?? 1;
+  const { line: firstLine = 1, ofUnits = undefined } =
+    headerLine === undefined ? (headerOf(sample, note) ?? {}) : { line: headerLine };
+  if (headerLine === undefined && table !== head) note(noteOfTitles(firstLine));
   let header: readonly string[] = [];
   for await (const [row] of cellsOf(source.read(), dialect, firstLine)) {
     if (row === undefined) continue;
@@ -273,7 +288,7 @@ async function layoutOf(
       "The header has spaces after its separators, so all cells are trimmed; --no-trim keeps them",
     );
   const labels = names ?? header.map((cell) => (isPadded ? unpadded(cell) : cell.trim()));
-  return { dialect, firstLine, header, labels, isPadded };
+  return { dialect, firstLine, header, labels, isPadded, ofUnits };
 }
 
 /** The parser sees no quotes after a space. */
@@ -303,7 +318,7 @@ function namesOf(labels: readonly string[], note: Listener["note"]): readonly st
 /** Yields the rows below the header. Throws `BadInput` for one that does not fit the columns. */
 async function* dataOf(
   source: Source,
-  { dialect, firstLine, header, labels, isPadded }: Layout,
+  { dialect, firstLine, header, labels, isPadded, isLeftOut }: Layout,
   { takesShortRows, keepsHeaders, trustsQuotes }: TableOptions,
   note: Listener["note"],
 ): AsyncGenerator<readonly Cells[]> {
@@ -319,6 +334,7 @@ async function* dataOf(
     return fits && widths.at(-1) === at + 1;
   };
   const isData = ({ cells, line }: Cells): boolean => {
+    if (isLeftOut?.(line)) return false;
     // Files that were joined repeat their header, and its byte order mark.
     const isHeader = header?.every(
       (cell, at) => cell === cells[at] || `\ufeff${cell}` === cells[at],

@@ -2,35 +2,10 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { runPlan } from "../../../../src/tools/cli/commands/plan.ts";
-import { importFiles } from "../../../../src/tools/cli/import/command.ts";
 import { ListCutter } from "../../../../src/tools/cli/import/json-items.ts";
-import { parseArguments } from "../../../../src/tools/cli/parse.ts";
-import { openOutput } from "../../../../src/tools/cli/terminal.ts";
 import { testDirectory } from "../../../support/disk/test-directory.ts";
+import { preview, refusalOf } from "../../../support/import-preview.ts";
 import { Prng } from "../../../support/prng.ts";
-
-async function preview(content: string | Uint8Array, ...options: string[]) {
-  const file = join(testDirectory(), "input");
-  await Bun.write(file, content);
-  const given = parseArguments("import", ["t", file, "--dry-run", "--json", ...options]);
-  if (!given.ok) throw new Error(given.error);
-  const [out, notes]: [string[], string[]] = [[], []];
-  await runPlan(importFiles(given.value), given.value, {
-    ...openOutput({}),
-    print: (line) => out.push(line),
-    complain: (line) => notes.push(line),
-    progress: () => undefined,
-  });
-  const lines = out.slice(0, -1);
-  return { lines, rows: lines.map((line) => JSON.parse(line).value), notes: notes.join("\n") };
-}
-
-const refusalOf = (content: string | Uint8Array, ...options: string[]): Promise<string> =>
-  preview(content, ...options).then(
-    () => "no refusal",
-    (error: Error) => error.message,
-  );
 
 const CLEAN = "name,price\nZoë,1.5\nAl,20\n";
 
@@ -109,7 +84,7 @@ test.each<[string[], string, string[], unknown[]]>([
 test.each<[string[], string, string, string[], unknown[]]>([
   [["NA", "9.5", "NA"], ",", "--null=v=NA", ["--null", "NA"], [null, 9.5, null]],
   [["-", "-", "1"], ",", "--null=v=-", ["--null=-"], [null, null, 1]],
-  [["38,40", "2,2"], ",", "--decimal comma", ["--decimal", "comma"], [38.4, 2.2]],
+  [["38,40", "2,5"], "\t", "--decimal comma", ["--decimal", "comma"], [38.4, 2.5]],
   [["1,250", "8"], ",", "--decimal point or", ["--decimal", "point"], [1250, 8]],
   [["1.234", "8"], ";", "--decimal point or", ["--decimal", "comma"], [1234, 8]],
   [["1,500", "2.5"], ";", "--decimal point or", ["--decimal", "point"], [1500, 2.5]],
@@ -175,13 +150,10 @@ test.each<[string, string, string[], unknown[]]>([
 test.each<[string, string[], unknown[]]>([
   ['a\tb\tc\n1\t"Big\t5\n2\tPipe 3"\t7\n', ["--no-quotes"], ['"Big', 'Pipe 3"']],
   ['a,b\n1,"Dear Al\nyes, gladly"\n', ["--quotes"], ["Dear Al\nyes, gladly"]],
-  ["Prices,,\n,,\nname,price,\nZoë,1.5,\n", ["--header-line", "3"], [1.5]],
-  [",Customers,\nname,city,land\nAl,Rome,IT\n", ["--header-line", "2"], ["Rome"]],
   ["name,\nann,Paris\nbob,Rome\n", ["--header-line", "2"], ["Rome"]],
   ["user\tgroups\nann\t1,2\nbob\t3,10\n", ["--text", "groups"], ["1,2", "3,10"]],
   ['title\n"Big\nAbba\nThe 12"\n', ["--quotes"], [undefined]],
   ["a,b;c\nx,y;z\n", ["--separator", ","], ["y;z"]],
-  ["firm,sum\nAcme,1\nTotal,1\n", ["--keep-total"], [1, 1]],
   ["Ann,Lyon\nBob,Rome\nCy,Lyon\n", ["--columns", "a,b"], ["Lyon", "Rome", "Lyon"]],
   [
     "Ann,ann@a.example\nBob,bob@a.example\n",
@@ -202,15 +174,12 @@ test("a quoted cell with lines and separators loads if its quotes cannot be stra
   expect((await preview(`id,address\n1,"${address}"\n`)).rows).toEqual([{ id: 1, address }]);
 });
 
-test.each(["", "Total;-24 EUR;\n"])(
-  "a refusal names the line below a bank's preamble, with the footer %j",
-  async (footer) => {
-    const table = `day;amount;text\n${"2024-01-02;-12;bread\n".repeat(4)}${footer}`;
-    expect(await refusalOf(`Account:;Giro;\nFrom:;01.01.2024;\n\n${table}`)).toContain(
-      "--header-line 4",
-    );
-  },
-);
+test("a refusal names the line below a bank's preamble, if no column has only numbers", async () => {
+  const table = `day;amount;text\n${"2024-01-02;-12;bread\n".repeat(4)}Total;-24 EUR;\n`;
+  expect(await refusalOf(`Account:;Giro;\nFrom:;01.01.2024;\n\n${table}`)).toContain(
+    "--header-line 4",
+  );
+});
 
 test.each([
   "name,qty,\nAnn,unknown,late\nBob,2,\nCy,3,\n",

@@ -1,0 +1,187 @@
+// Finds the totals of a table in one pass, wherever they stand. It keeps a few sums and rows, and a bit for each line.
+//
+//   Grand total,72   waits until the end, and is then compared with all other rows
+//   pen,10
+//   book,20
+//   Subtotal,30      is compared with the rows since the last total, and then with longer and longer runs
+//   Subtotal,42      fits no run above, so it is compared with the rows down to the next label
+//   lamp,35
+//   cup,7
+//
+// A total without a label is found below its rows, or as the sum of all others if it is the first row, or has the largest
+// number or the first empty cell of a column. csv-total-rule.ts judges each comparison.
+
+import { BadInput, shown } from "./bad-input.ts";
+import type { Cells } from "./csv-cells.ts";
+import type { Decimal } from "./csv-column.ts";
+import { amountIn, type Figures, Sums } from "./csv-sums.ts";
+import { type Label, labelOf, type Verdict, verdictOn } from "./csv-total-rule.ts";
+import type { Listener } from "./source.ts";
+
+/** The levels of subtotals, with the whole table. */
+const LEVELS_MAX = 5;
+/** So many rows with a label wait for the end, and so many with a column's largest number or first empty cell. */
+const WAITING_MAX = 32;
+const FOOTNOTES_MAX = 10;
+
+/** A row with a label that is not the sum of rows above it. */
+interface Labelled {
+  readonly row: Figures;
+  readonly label: Label;
+}
+
+/** Returns a test for the lines that are left out. Throws `BadInput` for a total without a label. */
+export async function findTotals(
+  data: AsyncIterable<readonly Cells[]>,
+  decimal: Decimal,
+  note: Listener["note"],
+): Promise<(line: number) => boolean> {
+  const search = new Search();
+  for await (const rows of data)
+    for (const { cells, line } of rows)
+      search.take({ cells, line, numbers: cells.map((cell) => amountIn(cell, decimal)) });
+  return search.end(note);
+}
+
+/** A label with other words, like `Total Recall`, is more often a name. */
+const placeOf = ({ rest }: Label): "aside" | "likely" => (rest === "" ? "aside" : "likely");
+
+class Search {
+  /** The rows since the last total of each level. The last run is the whole table. */
+  readonly #runs = [new Sums()];
+  #heading: (Labelled & { readonly below: Sums }) | undefined;
+  readonly #waiting: Labelled[] = [];
+  #first: Figures | undefined;
+  readonly #largest = new Map<number, Figures>();
+  readonly #firstEmpty = new Map<number, Figures>();
+  /** The lines since the last total, while they have only one text each. */
+  #footnotes: number[] | undefined;
+  /** A bit for each line of a total. */
+  #bits = new Uint8Array(0);
+  #count = 0;
+  #firstLine = Number.POSITIVE_INFINITY;
+  /** How many more of the rows that are just called "Total" are no sums than are. */
+  #namesakes = 0;
+
+  take(row: Figures): void {
+    const label = labelOf(row);
+    if (label !== undefined) this.#endHeading(label.rest !== "");
+    if (label?.rest === "") this.#namesakes += 1;
+    if (this.#endsRun(row, label)) {
+      this.#footnotes = [];
+      return;
+    }
+    const isText = row.numbers.every(Number.isNaN) && row.cells.slice(1).join("") === "";
+    if (isText && this.#footnotes && this.#footnotes.length < FOOTNOTES_MAX)
+      this.#footnotes.push(row.line);
+    else this.#footnotes = undefined;
+    if (label === undefined) this.#add(row);
+    else {
+      for (const run of this.#runs) run.setAside(row, placeOf(label));
+      this.#heading?.below.setAside(row, placeOf(label));
+      if (this.#heading === undefined) this.#heading = { row, label, below: new Sums() };
+      else this.#wait({ row, label });
+    }
+  }
+
+  end(note: Listener["note"]): (line: number) => boolean {
+    this.#endHeading(false);
+    const whole = this.#runs.at(-1) as Sums;
+    const namesakes = this.#waiting.filter(
+      ({ row, label }) =>
+        !this.#settle(row, label, verdictOn(row, label, whole, placeOf(label))) &&
+        label.rest === "",
+    );
+    for (const row of [this.#first, ...this.#largest.values(), ...this.#firstEmpty.values()])
+      if (row) this.#settle(row, undefined, verdictOn(row, undefined, whole, "added"));
+    const [namesake] = namesakes;
+    if (namesake !== undefined)
+      note(
+        `Line ${namesake.row.line} has ${shown(namesake.row.cells[namesake.label.at] ?? "")}, but not the sums of other rows, and is stored as a row`,
+      );
+    // The word is then a value of its column, as in a table of rates, and a few of its rows are sums by chance.
+    if (this.#count === 0 || this.#namesakes > 0) return () => false;
+    note(
+      this.#count === 1
+        ? `Line ${this.#firstLine} is a total, and is left out; --keep-total stores it`
+        : `Line ${this.#firstLine} and ${this.#count - 1} more are totals, and are left out; --keep-total stores them`,
+    );
+    const footnotes = this.#footnotes ?? [];
+    if (footnotes.length > 0)
+      note(`The text below the total is left out too, from line ${footnotes[0]} on`);
+    for (const line of footnotes) this.#mark(line);
+    const bits = this.#bits;
+    return (line) => ((bits[Math.floor(line / 8)] ?? 0) & (1 << (line % 8))) !== 0;
+  }
+
+  #add(row: Figures): void {
+    for (const run of this.#runs) run.add(row);
+    this.#heading?.below.add(row);
+    this.#first ??= row;
+    for (let at = 0; at < row.numbers.length; at++) {
+      if (row.cells[at] === "" && this.#firstEmpty.size < WAITING_MAX)
+        this.#firstEmpty.getOrInsert(at, row);
+      const size = Math.abs(row.numbers[at] || 0);
+      if (size === 0) continue;
+      const known = this.#largest.get(at)?.numbers[at];
+      if (known === undefined ? this.#largest.size < WAITING_MAX : size > Math.abs(known))
+        this.#largest.set(at, row);
+    }
+  }
+
+  /** Whether a row is the total of a run above it. That run and the shorter ones then begin anew. */
+  #endsRun(row: Figures, label: Label | undefined): boolean {
+    const runs = this.#runs;
+    const level = runs.findIndex(
+      (run) =>
+        (label !== undefined || run.mayFit(row)) &&
+        this.#settle(row, label, verdictOn(row, label, run, "outside")),
+    );
+    if (level < 0) return false;
+    if (level === runs.length - 1 && runs.length < LEVELS_MAX)
+      runs.push((runs[level] as Sums).copy());
+    for (let i = 0; i <= level && i < runs.length - 1; i++) runs[i] = new Sums();
+    return true;
+  }
+
+  /** @param mayGoOn Whether the next label may be a name among the heading's rows. */
+  #endHeading(mayGoOn: boolean): void {
+    if (this.#heading === undefined) return;
+    const { row, label, below } = this.#heading;
+    const isTotal = this.#settle(row, label, verdictOn(row, label, below, "outside"));
+    if (!isTotal && mayGoOn && label.rest === "") return;
+    this.#heading = undefined;
+    if (!isTotal) this.#wait({ row, label });
+  }
+
+  #wait(labelled: Labelled): void {
+    // Names must not take the place of a later total.
+    const room = labelled.label.rest === "" ? 2 * WAITING_MAX : WAITING_MAX;
+    if (this.#waiting.length < room) this.#waiting.push(labelled);
+  }
+
+  /** Acts on a verdict, and returns whether the row is left out. */
+  #settle({ line }: Figures, label: Label | undefined, verdict: Verdict): boolean {
+    if (verdict === "doubtful")
+      throw new BadInput(
+        "may be a total, since its numbers are the sums of other rows: if it is one, delete it or label it Total; --keep-total stores it as a row",
+        line,
+      );
+    if (verdict === "row") return false;
+    this.#count += 1;
+    this.#firstLine = Math.min(this.#firstLine, line);
+    if (label?.rest === "") this.#namesakes -= 2;
+    this.#mark(line);
+    return true;
+  }
+
+  #mark(line: number): void {
+    const at = Math.floor(line / 8);
+    if (at >= this.#bits.length) {
+      const grown = new Uint8Array(2 * at + 1);
+      grown.set(this.#bits);
+      this.#bits = grown;
+    }
+    this.#bits[at] = (this.#bits[at] ?? 0) | (1 << (line % 8));
+  }
+}

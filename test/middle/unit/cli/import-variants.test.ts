@@ -1,0 +1,132 @@
+// Ordinary variants of a file are imported like the clean one, or refused for an ambiguity that the message names.
+
+import { expect, test } from "bun:test";
+import { preview, refusalOf } from "../../../support/import-preview.ts";
+
+const ROWS = [
+  { id: 11, item: "pen", amount: 10.5 },
+  { id: 12, item: "book", amount: -2.56 },
+  { id: 13, item: "lamp", amount: 35 },
+  { id: 14, item: "cup", amount: 7 },
+];
+const HEADER = "id,item,amount\n";
+const [UPPER, LOWER] = ["11,pen,10.5\n12,book,-2.56\n", "13,lamp,35\n14,cup,7\n"];
+const CSV = HEADER + UPPER + LOWER;
+const TOTAL = "Total,,49.94\n";
+const withCommas = (sign: string): string =>
+  CSV.replaceAll(",", sign).replaceAll(/-?\d+\.\d+/g, (one) => `"${one.replace(".", ",")}"`);
+const LINES = ROWS.map((row) => JSON.stringify(row));
+const PRETTY = JSON.stringify(ROWS, null, 2);
+
+test.each<[string, string | Uint8Array, string]>([
+  ["CSV", CSV, ""],
+  ["CSV from Windows", `\ufeff${CSV.replaceAll("\n", "\r\n")}`, ""],
+  ["quotes everywhere", CSV.replaceAll(/[^,\n]+/g, '"$&"'), ""],
+  ["a title", `Sales\n${CSV}`, "Line 2 is the header"],
+  ["a title with a comma", `Sales, May 2024\n${CSV}`, "Line 2 is the header"],
+  ["a title with many commas", `Sales, by id, item, and amount\n${CSV}`, "Line 2 is the header"],
+  ["a spreadsheet's titles", `Sales,,\n2024,,\n,,\n${CSV}`, "Line 4 is the header"],
+  ["more titles than rows", `${"Sales\n".repeat(8)}${CSV}`, "Line 9 is the header"],
+  ["a bank's preamble", `Account:,Giro,\nFrom:,01.01.2024,\n\n${CSV}`, "Line 4 is the header"],
+  ["comments", `# a; b\n# "Shop\n# by id, item, amount\n${CSV}`, "Line 4 is the header"],
+  ["hundreds of comments", `${"# a; b\n".repeat(300)}${CSV}`, "Line 301 is the header"],
+  ["decimal commas between commas", withCommas(","), "decimal commas"],
+  ["decimal commas between tabs", withCommas("\t"), "decimal commas"],
+  ["a total", CSV + TOTAL, "Line 6 is a total"],
+  ["a label in the second cell", `${CSV},Total:,49.94\n`, "Line 6 is a total"],
+  ["a longer label", `${CSV}Total sales,,49.94\n`, "Line 6 is a total"],
+  ["a total of rounded parts", `${CSV}Total,,49.95\n`, "Line 6 is a total"],
+  ["a total beside a count", `${CSV}4,Total,49.94\n`, "Line 6 is a total"],
+  ["a total with a decimal comma", `${withCommas(";")}Summe;;49,94\n`, "Line 6 is a total"],
+  ["a total above footnotes", `${CSV}${TOTAL},,\nSource: shop,,\nNo tax\n`, "from line 8 on"],
+  ["a total in the first row", HEADER + TOTAL + UPPER + LOWER, "Line 2 is a total"],
+  ["a total in the middle", HEADER + UPPER + TOTAL + LOWER, "Line 4 is a total"],
+  ["subtotals", `${HEADER}${UPPER}Subtotal,,7.94\n${LOWER}Subtotal,,42\n${TOTAL}`, "and 2 more"],
+  ["subtotals above", `${HEADER}${TOTAL}Sum,,7.94\n${UPPER}Sum,,42\n${LOWER}`, "and 2 more"],
+  ["a title and a total", `Sales,,\n${CSV}${TOTAL}`, "Line 7 is a total"],
+  ["JSON", JSON.stringify(ROWS), ""],
+  ["pretty JSON from Windows", `\ufeff${PRETTY.replaceAll("\n", "\r\n")}\r\n`, ""],
+  ["JSON in UTF-16", Buffer.from(`\ufeff${PRETTY}`, "utf16le"), ""],
+  ["pages of JSON", `[${LINES.slice(0, 2)}]\n[${LINES.slice(2)}]\n`, ""],
+  ["JSON Lines", `${LINES.join("\n")}\n`, ""],
+  ["JSON Lines from Windows", `\ufeff${LINES.join("\r\n")}`, ""],
+  ["JSON Lines with empty lines", `\n${LINES.join("\n\n")}\n \n`, ""],
+  ["JSON Lines in gzip", Bun.gzipSync(LINES.join("\n")), ""],
+  ["the output of jq", ROWS.map((row) => JSON.stringify(row, null, 2)).join("\n"), ""],
+])("imported like the clean file: %s", async (_, file, note) => {
+  const { rows, notes } = await preview(file);
+  expect(rows).toEqual(ROWS);
+  expect(notes).toEqual(note === "" ? "" : expect.stringContaining(note));
+});
+
+const UNITS = ["--header-line", "2", "--columns=id,item,amount"];
+
+test.each<[string, string, string, string[]]>([
+  ["units", `${HEADER},,$\n${UPPER}${LOWER}`, "If it has their units", UNITS],
+  ["units in all columns", `${HEADER}no,name,EUR\n${UPPER}${LOWER}`, "their units", UNITS],
+  ["no header", UPPER + LOWER, '"11" as the name', ["--columns", "id,item,amount"]],
+  ["a title as wide as the table", `Sales,May,Rome\n${CSV}`, "text above", ["--header-line", "2"]],
+  ["a list in an object", JSON.stringify({ data: ROWS }), "one object", ["--items", "data"]],
+])("refused with a way out: %s", async (_, file, cause, options) => {
+  const refusal = await refusalOf(file);
+  expect(refusal).toContain(cause);
+  expect(refusal).toContain(options[0]!);
+  expect(refusal).not.toContain("--null");
+  expect((await preview(file, ...options)).rows).toEqual(ROWS);
+});
+
+test.each<[string, number]>([
+  [`${CSV},,49.94\n`, 6],
+  [`${HEADER},,49.94\n${UPPER}${LOWER}`, 2],
+  [`${HEADER}${UPPER},,7.94\n${LOWER},,42\n`, 4],
+  ["land,a,b\nPeru,3,41\nAll,12,70\nChad,5,20\nFiji,4,9\n", 3],
+  ["land,people\nA,1200\nB,310\nC,77\nD,4100\nE,52\nWorld,5739\n", 7],
+  ["film,rating\nAlien,3\nHeat,4\nTotal Recall,7\n", 4],
+])("%j is refused for the sums in line %d, until --keep-total decides", async (file, line) => {
+  expect(await refusalOf(file)).toMatch(new RegExp(`Line ${line} may be a total.*--keep-total`));
+  expect((await preview(file, "--keep-total")).count).toBe(file.split("\n").length - 2);
+});
+
+test.each([
+  "film,year\nAlien,1979\nHeat,1995\nTotal Recall,1990\n",
+  "id,name\n1,a\n2,b\n3,\n",
+  "id,firm\n1,Shell\n2,BP\n3,Total\n",
+  "firm,year,sales\nShell,2020,5\nTotal,2020,7\n",
+  "id,name,amount\n1,a,10\n2,b,20\n3,c,30\n",
+  "name,a,b\nx,0,0\ny,0,0\n,0,0\n",
+  "name,a,b\nx,1234.5,77\nx,1234.5,77\n",
+  "name,amount\npen,10\nbook,20\nlamp,35\ncup,65\n",
+  "name,net,gross\na,10,11.9\nb,20,23.8\nc,35,41.65\nd,65,77.35\n",
+  "day,amount\na,12.25\nb,-12.25\nc,7.5\nd,-7.5\ne,99.95\nf,99.95\n",
+  "sex,rate\nTotal,5\nm,4\nf,6\nTotal,0\nm,0\nf,0\nTotal,3\nm,2\nf,4\n",
+  "col1,col2\nval1,val2\nval3,val4\n",
+  "#,name\n#fff,white\nred,red\n",
+  "# x,y\n1,2\n3,4\n",
+])("all rows of %j are stored", async (file) => {
+  expect((await preview(file)).count).toBe(file.split("\n").length - 2);
+});
+
+test("years name columns, unless the rows below have years too", async () => {
+  const { rows, notes } = await preview("GDP\ncountry,2022,2023\nPeru,1.5,2\nChad,3,4\n");
+
+  expect(rows[0]).toEqual({ country: "Peru", 2022: 1.5, 2023: 2 });
+  expect(notes).toContain('Line 2 is taken for the header, with "2022"');
+  for (const file of ["Ann,1990,1994\nBob,1985,1989\n", "rent,2000\nfood,300\n"])
+    expect(await refusalOf(file)).toContain("--columns");
+});
+
+test.each([
+  ["SKU-001", "SKU-002", "SKU-1000"],
+  ["AB-123", "CD-456", "EF-789"],
+  ["$5", "$12", "$7"],
+  [1, 2, 3].map((n) => Bun.randomUUIDv5(`${n}`, "dns")),
+])("a first row with %s above its like is no header", async (a, b, c) => {
+  const file = `${a},pen,blue\n${b},cup,red\n${c},hat,grey\n`;
+
+  expect(await refusalOf(file)).toContain(`Line 1 has "${a}" as the name of a column`);
+  expect((await preview(file, "--columns", "a,b,c")).count).toBe(3);
+});
+
+test("a name like the codes below it gets a note", async () => {
+  expect((await preview("CAN,Canada\nPER,Peru\nTCD,Chad\n")).notes).toContain('"CAN" as a name');
+});

@@ -199,7 +199,17 @@ function chosen(sample: readonly Cells[], at: number, note: Listener["note"]): H
     note(
       `Line ${line} is taken for the header, with ${shown(odd)} as a name; if it is a row, give the names with --columns`,
     );
-  const units = valuesBelow(sample, at + 1) > 0 ? below[0] : undefined;
+  const next = below[0];
+  if (
+    next !== undefined &&
+    /^# /.test(cells[0] ?? "") &&
+    valuesBelow(sample, at) === 0 &&
+    !next.cells.some(isValue)
+  )
+    note(
+      `Line ${line} is taken for the header; if it is a comment, give --header-line ${next.line}`,
+    );
+  const units = valuesBelow(sample, at + 1) > 0 ? next : undefined;
   return { line, ofUnits: units && doubtOfUnits(units, header) };
 }
 

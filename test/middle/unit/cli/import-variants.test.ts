@@ -130,3 +130,9 @@ test.each([
 test("a name like the codes below it gets a note", async () => {
   expect((await preview("CAN,Canada\nPER,Peru\nTCD,Chad\n")).notes).toContain('"CAN" as a name');
 });
+
+test("a comment as wide as a table of texts gets a note", async () => {
+  const { notes } = await preview("# Made by Ann,in Rome\nname,city\nAl,Oslo\n");
+
+  expect(notes).toContain("if it is a comment, give --header-line 2");
+});

@@ -11,6 +11,7 @@ import {
   type Value,
 } from "./compare.ts";
 import { ExactSum } from "./exact-sum.ts";
+import type { FieldKind } from "./field-kind.ts";
 import { memoryOf } from "./record.ts";
 import { SortedNumbers } from "./sorted-numbers.ts";
 
@@ -98,6 +99,7 @@ export class Sum implements Accumulator {
  */
 export class Extreme implements Accumulator {
   readonly #direction: number;
+  readonly #kind: FieldKind;
   #text: string | undefined;
   /** The minimum or maximum number so far, and its original value, which may be a numeric string. */
   #number: Numeric | undefined;
@@ -107,8 +109,12 @@ export class Extreme implements Accumulator {
   #words = 0;
   #others = 0;
 
-  /** @param direction -1 computes the minimum, and 1 the maximum. */
-  constructor(direction: 1 | -1) {
+  /**
+   * @param direction -1 computes the minimum, and 1 the maximum.
+   * @param kind Is shared by all groups, so that one with only strings knows of the numbers in others.
+   */
+  constructor(direction: 1 | -1, kind: FieldKind) {
+    this.#kind = kind;
     this.#direction = direction;
   }
 
@@ -118,6 +124,7 @@ export class Extreme implements Accumulator {
 
   take(value: Value | undefined): number {
     if (value === undefined || value === null) return 0;
+    this.#kind.take(value);
     if (typeof value === "string") {
       const before = this.#text?.length ?? 0;
       this.#takeText(value);
@@ -144,7 +151,7 @@ export class Extreme implements Accumulator {
   }
 
   result(): Value {
-    return this.#hasNumbers ? this.#value : (this.#text ?? null);
+    return this.#hasNumbers || this.#kind.isNumber ? this.#value : (this.#text ?? null);
   }
 
   #takeNumber(number: Numeric, value: Value): void {

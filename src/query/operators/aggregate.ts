@@ -9,12 +9,12 @@ import type { Accumulator } from "./accumulators.ts";
 import { identityOf, keyText, type Value } from "./compare.ts";
 import { limitExceeded, type StreamLimits } from "./limits.ts";
 import { compileMeasures, type Measure, type MeasureSpec, takeAll } from "./measures.ts";
-import { compileOrder, type Order, type OrderField, type Rank } from "./order.ts";
+import { compileOrder, type Order, type OrderField } from "./order.ts";
 import { type CompilePath, compilePaths, invalid, type Read, setField } from "./path.ts";
 import { type Condition, compileConditions, type Predicate } from "./predicate.ts";
+import { type Ranked, Ranking } from "./ranking.ts";
 import type { StreamRecord } from "./record.ts";
 import { NewestTimes } from "./time.ts";
-import { Top } from "./top.ts";
 import { compileWindow, firstStart, type Window, type WindowSpec } from "./window.ts";
 
 /** Maximum number of `group_by` fields in one query. */
@@ -40,6 +40,8 @@ export interface Aggregation {
   readonly order: Order<RowKey>;
   readonly groupsMax: number;
 }
+
+type RankedCell = RowKey & Ranked & { readonly number: number };
 
 /** Compiles the grouping and aggregation of a query, with or without time windows. The filters of measures add to `warnings`. */
 export function compileAggregation(
@@ -129,6 +131,7 @@ export type AggregateRow = Record<string, Value>;
 /** The state of a query's aggregation while records are being added. */
 export class Aggregates {
   readonly #plan: Aggregation;
+  #ranking: Ranking<RankedCell> | undefined;
   readonly #limits: StreamLimits;
   readonly #groups = new Map<string, Group>();
   /** The groups of a single field by its text, which is quicker to look up than an identity that must first be built. */
@@ -200,11 +203,12 @@ export class Aggregates {
    */
   *rows(): Generator<AggregateRow | undefined> {
     const { window, wants, order, groupsMax } = this.#plan;
-    const first = new Top<RowKey & { readonly rank: Rank; readonly number: number }>(
+    const first = new Ranking<RankedCell>(
+      order,
       groupsMax,
-      (a, b) =>
-        order.compare(a.rank, b.rank) || a.cell.firstMs - b.cell.firstMs || a.number - b.number,
+      (a, b) => a.cell.firstMs - b.cell.firstMs || a.number - b.number,
     );
+    this.#ranking = first;
     let number = 0;
     for (const group of this.#groups.values()) {
       const cells = window?.kind === "session" ? group.sessions : group.cells.values();
@@ -212,11 +216,16 @@ export class Aggregates {
         for (const { unused } of cell.accumulators) this.notMeasured += unused;
         const place = { group, cell };
         number += 1;
-        if (wants(place)) first.add({ ...place, rank: order.rankOf(place), number });
+        if (wants(place)) first.add({ ...place, rank: order.rankOf(place), number, holders: 0 });
         if (number % STEPS_PER_YIELD === 0) yield undefined;
       }
     }
     for (const place of first.drain()) yield place && this.#row(place.group, place.cell);
+  }
+
+  /** After `rows`: whether the strings of a key of `order_by` were ordered as numbers. */
+  isNumeric(key: number): boolean {
+    return this.#ranking?.isNumeric(key) === true;
   }
 
   #row({ values }: Group, cell: Cell): AggregateRow {

@@ -11,6 +11,7 @@ import {
   Percentile,
   Sum,
 } from "./accumulators.ts";
+import { FieldKind } from "./field-kind.ts";
 import { compilePath, invalid, type Read } from "./path.ts";
 import { type Condition, compileFilter, type Predicate } from "./predicate.ts";
 import type { StreamRecord } from "./record.ts";
@@ -48,6 +49,8 @@ export interface Measure {
   readonly wants: Predicate | undefined;
   readonly read: Read | undefined;
   readonly make: () => Accumulator;
+  /** For `min` and `max`: what the field has had in all groups. */
+  readonly kind: FieldKind;
 }
 
 /** Maximum number of aggregates in one query. */
@@ -85,13 +88,19 @@ export function compileMeasures(
     if (RESERVED.has(name) || names.has(name))
       return fail(invalid(`${place}.as`, `must be a unique name, but ${name} is already in use`));
     names.add(name);
-    const make = makerOf(op, field !== undefined, percent ?? 0);
-    measures.push({ name, wants: wants?.value, read: read?.value, make });
+    const kind = new FieldKind();
+    const make = makerOf(op, field !== undefined, percent ?? 0, kind);
+    measures.push({ name, wants: wants?.value, read: read?.value, make, kind });
   }
   return succeed(measures);
 }
 
-function makerOf(op: MeasureOp, hasField: boolean, percent: number): () => Accumulator {
+function makerOf(
+  op: MeasureOp,
+  hasField: boolean,
+  percent: number,
+  kind: FieldKind,
+): () => Accumulator {
   switch (op) {
     case "count":
       return () => new Count(hasField);
@@ -102,9 +111,9 @@ function makerOf(op: MeasureOp, hasField: boolean, percent: number): () => Accum
     case "avg":
       return () => new Sum(true);
     case "min":
-      return () => new Extreme(-1);
+      return () => new Extreme(-1, kind);
     case "max":
-      return () => new Extreme(1);
+      return () => new Extreme(1, kind);
     case "percentile":
       return () => new Percentile(percent);
     case "first":

@@ -3,7 +3,14 @@
 import { writeJson } from "../../base/lib/json/json.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
-import { compareNumbers, compareTexts, isNumber, sortTexts, type Value } from "./compare.ts";
+import {
+  compareNumbers,
+  compareTexts,
+  isNumber,
+  numberOf,
+  sortTexts,
+  type Value,
+} from "./compare.ts";
 import { type CompilePath, invalid, type Read } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
 
@@ -22,7 +29,8 @@ export type Rank = readonly (Value | undefined)[];
 /** A compiled `order_by` clause. */
 export interface Order<From = StreamRecord> {
   rankOf(from: From): Rank;
-  compare(a: Rank, b: Rank): number;
+  /** @param numeric Has a bit for each field whose strings are read as numbers. */
+  compare(a: Rank, b: Rank, numeric: number): number;
 }
 
 /** Compiles an `order_by` clause. @param place The name of its request parameter, for error messages. */
@@ -41,15 +49,19 @@ export function compileOrder<From>(
   }
   return succeed({
     rankOf: (from) => reads.map((read) => read(from)),
-    compare(a, b) {
+    compare(a, b, numeric) {
       for (let i = 0; i < fields.length; i++) {
-        const order = compareRanked(a[i] ?? null, b[i] ?? null, fields[i]?.desc ?? false);
+        const read = numeric & (1 << i) ? asNumber : asIs;
+        const order = compareRanked(read(a[i]), read(b[i]), fields[i]?.desc ?? false);
         if (order !== 0) return order;
       }
       return 0;
     },
   });
 }
+
+const asIs = (value: Value = null): Value => value;
+const asNumber = (value: Value = null): Value => numberOf(value) ?? value;
 
 /** Compares two values for sorting. Null is last, in descending order, too. */
 function compareRanked(a: Value, b: Value, isDescending: boolean): number {

@@ -11,12 +11,14 @@ import {
   isNumber,
   markOf,
   numberBeside,
+  numberOf,
   type Value,
 } from "./compare.ts";
 import { type CompilePath, compilePath, invalid } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
 import { TIME_ADVICE } from "./time.ts";
 import { areTimes, compileTimeOrder, type Guessed, instantOf } from "./time-filter.ts";
+import { compileBoundCheck, sentenceOf } from "./value-warnings.ts";
 
 /** The comparison operators that a query's filter conditions can use. */
 export const OPERATORS = [
@@ -172,7 +174,7 @@ class Compiler<From> {
       if (!hasWarned) this.#warnings.push(warning);
       hasWarned = true;
     };
-    const test = compileOperator(op, ignoresCase ? lower(value) : value, place, warn);
+    const test = compileOperator(op, ignoresCase ? lower(value) : value, { field, place }, warn);
     if (!test.ok) return test;
     const holds = test.value;
     return succeed((from) => {
@@ -193,7 +195,7 @@ type Test = (found: Value) => boolean;
 function compileOperator(
   op: Exclude<Operator, "exists">,
   value: Value,
-  place: string,
+  { field, place }: { readonly field: string; readonly place: string },
   warn: (warning: string) => void,
 ): Result<Test, Refusal> {
   const guessed: Guessed = (reading) =>
@@ -234,9 +236,19 @@ function compileOperator(
       if (!isNumber(value) && typeof value !== "string")
         return fail(invalid(`${place}.value`, `must be a number or a text for ${op}`));
       const accepts = ORDERS[op];
+      let check = typeof value === "string" ? compileBoundCheck(value, accepts) : undefined;
+      const remedy = numberOf(value) === undefined ? "" : `write ${place}.value as a number, or `;
       return succeed((found) => {
-        const order = timeOrder?.(found) ?? compare(found, wanted(found));
-        return order !== undefined && accepts(order);
+        const byTime = timeOrder?.(found);
+        const order = byTime ?? compare(found, wanted(found));
+        const isAccepted = order !== undefined && accepts(order);
+        const warning =
+          byTime === undefined && typeof found === "string" && check?.(found, isAccepted);
+        if (warning) {
+          warn(sentenceOf(field, warning, remedy));
+          check = undefined;
+        }
+        return isAccepted;
       });
     }
   }

@@ -12,12 +12,12 @@ import {
 import type { Fields } from "./compare.ts";
 import { limitExceeded, type StreamLimits } from "./limits.ts";
 import { fieldsIn, MissingFields, warningsOfShares } from "./omissions.ts";
-import { compileOrder, type Order, type OrderField, type Rank } from "./order.ts";
+import { compileOrder, type Order, type OrderField } from "./order.ts";
 import { compilePath, invalid } from "./path.ts";
 import { type Condition, compileFilter, type Predicate } from "./predicate.ts";
 import { compileProjection, type Project } from "./project.ts";
+import { type Ranked, Ranking } from "./ranking.ts";
 import { memoryOf, type StreamRecord } from "./record.ts";
-import { Top } from "./top.ts";
 import { compileUnnest, type Unnest } from "./unnest.ts";
 import { WatchedFields } from "./watched-fields.ts";
 import type { WindowSpec } from "./window.ts";
@@ -83,7 +83,7 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
     unnest: unnest?.value,
     wants: wants.value,
     warnings,
-    watched: new WatchedFields(spec.filter, spec.aggregate?.measures, orderBy),
+    watched: new WatchedFields(spec.filter, spec.aggregate, orderBy),
     missing: new MissingFields(neededFieldsOf(spec), otherFieldsOf(spec)),
     missingList: new MissingFields([spec.unnest], []),
     project: project.value,
@@ -113,9 +113,8 @@ export interface QueryOutput {
 }
 
 /** A result row that a query buffers for sorting until all records were read. */
-interface RankedRow {
+interface RankedRow extends Ranked {
   readonly row: Fields;
-  readonly rank: Rank;
   readonly number: number;
   readonly bytes: number;
 }
@@ -132,7 +131,7 @@ export class QueryRun {
   readonly #limits: StreamLimits;
   readonly #output: QueryOutput;
   readonly #aggregates: Aggregates | undefined;
-  readonly #ranked: Top<RankedRow> | undefined;
+  readonly #ranked: Ranking<RankedRow> | undefined;
   #rankedBytes = 0;
   /** Number of records that passed the query's filter. With `unnest`, each list item counts as one record. */
   matched = 0;
@@ -147,7 +146,15 @@ export class QueryRun {
     this.#output = output;
     this.#aggregates = aggregation && new Aggregates(aggregation, limits);
     this.#ranked =
-      order && new Top(rowsMax, (a, b) => order.compare(a.rank, b.rank) || a.number - b.number);
+      order &&
+      new Ranking<RankedRow>(
+        order,
+        rowsMax,
+        (a, b) => a.number - b.number,
+        ({ bytes }) => {
+          this.#rankedBytes -= bytes;
+        },
+      );
   }
 
   /** Whether the result depends on all records, because the query aggregates or orders them. */
@@ -209,7 +216,11 @@ export class QueryRun {
       ...missing.warnings(),
       ...warnings,
       ...(aggregation?.window?.times.warnings ?? []),
-      ...watched.warnings,
+      ...watched.warnings({
+        row: (key) => this.#ranked?.isNumeric(key) === true,
+        group: (key) => this.#aggregates?.isNumeric(key) === true,
+        measure: (at) => aggregation?.measures[at]?.kind.isNumber === true,
+      }),
       ...warningsOfShares(this.counts, this.matched),
     ];
   }
@@ -258,10 +269,9 @@ export class QueryRun {
       (sum, value) => sum + memoryOf(value),
       ROW_BYTES + memoryOf(row),
     );
-    const ranked = { row, rank, number: this.matched, bytes };
-    const removed = this.#ranked?.add(ranked);
-    if (removed !== undefined) this.rowsLeftOut += 1;
-    this.#rankedBytes += bytes - (removed?.bytes ?? 0);
+    this.#rankedBytes += bytes;
+    this.#ranked?.add({ row, rank, number: this.matched, bytes, holders: 0 });
+    if (this.matched > this.#plan.rowsMax) this.rowsLeftOut += 1;
     const { stateBytesMax } = this.#limits;
     return this.#rankedBytes > stateBytesMax
       ? limitExceeded("state_bytes", stateBytesMax)

@@ -7,12 +7,24 @@ const STEPS_PER_YIELD = 256;
 export class Top<Item> {
   readonly #max: number;
   readonly #compare: (a: Item, b: Item) => number;
-  readonly #heap: Item[] = [];
+  #heap: Item[] = [];
 
   /** @param compare The sort order of the top-k heap. It must be total: no two different items are equal. */
   constructor(max: number, compare: (a: Item, b: Item) => number) {
     this.#max = max;
     this.#compare = compare;
+  }
+
+  /** The kept items, in no order. */
+  get items(): readonly Item[] {
+    return this.#heap;
+  }
+
+  /** The same items under another sort order, which must agree on them. */
+  copy(compare: (a: Item, b: Item) => number): Top<Item> {
+    const copy = new Top(this.#max, compare);
+    copy.#heap = [...this.#heap];
+    return copy;
   }
 
   /** Offers an item to the top-k heap. @returns the item that was rejected or evicted; undefined if there is none. */

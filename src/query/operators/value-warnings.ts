@@ -103,14 +103,18 @@ export function warningAbout(all: readonly string[], use: Use): ValueWarning | u
   return warning(cause, reader, all, TIMES.includes(reader) ? inSeconds : undefined);
 }
 
+/** Matches the strings that differ from this one only in their digits. */
+const shapeOf = (text: string): RegExp =>
+  new RegExp(
+    `^${text.replace(/\+00:00|\.|\d/g, (part) => (/^\d/.test(part) ? "\\d" : `\\${part}`))}$`,
+  );
+
 /** Strings of one shape sort as their numbers do, and as their times if these have one zone. */
 function haveOneShape(strings: readonly string[]): boolean {
   const [first = ""] = strings;
   if (!/^(?:\d{4}-[\d:T .-]{5,}?(?:Z|\+00:00)?|[\d.]+)$/.test(first) || /:.*-|\..*\./.test(first))
     return false;
-  const shape = new RegExp(
-    `^${first.replace(/\+00:00|\.|\d/g, (part) => (/^\d/.test(part) ? "\\d" : `\\${part}`))}$`,
-  );
+  const shape = shapeOf(first);
   return strings.every((text) => shape.test(text));
 }
 
@@ -136,3 +140,42 @@ function misorderBy(reader: Reader, all: readonly string[]): ValueWarning | unde
     ? undefined
     : warning(`is ordered as a string, so ${pair.join(" comes before ")}`, reader, all);
 }
+
+/**
+ * Compiles the check of a filter by size whose bound is a string, and so meets strings as text. The check returns a warning
+ * for a string that is on the other side of the bound as a number or a time. There is none if the bound is neither.
+ * @param accepts The filter's operator, on the result of a comparison.
+ */
+export function compileBoundCheck(
+  bound: string,
+  accepts: (order: number) => boolean,
+): ((text: string, isAccepted: boolean) => ValueWarning | undefined) | undefined {
+  const readings = READERS.flatMap((reader) => {
+    const limit = reader.read(bound);
+    return limit === undefined ? [] : [{ reader, limit }];
+  });
+  if (readings.length === 0) return undefined;
+  const aligned = haveOneShape([bound]) ? shapeOf(bound) : undefined;
+  return (text, isAccepted) => {
+    if (aligned?.test(text) || !/\d/.test(text)) return undefined;
+    for (const { reader, limit } of readings) {
+      const value = reader.read(text);
+      if (value === undefined) continue;
+      if (accepts(value < limit ? -1 : Number(value > limit)) === isAccepted) return undefined;
+      const pair = [text, bound].sort().map(shown);
+      return warning(`is compared as a string, so ${pair.join(" comes before ")}`, reader, [text]);
+    }
+    return undefined;
+  };
+}
+
+/** The SQL that reads a field of a query as text. */
+const sqlOf = (field: string): string =>
+  field === "$key" ? "key" : `value->>'$.${field.replaceAll("'", "''")}'`;
+
+/** A warning as a sentence. @param other Another remedy, which ends with "or". */
+export const sentenceOf = (
+  field: string,
+  { cause, around, effect }: ValueWarning,
+  other = "",
+): string => `Field ${field} ${cause}: ${other}use SQL with ${around(sqlOf(field))}${effect}`;

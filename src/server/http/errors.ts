@@ -160,8 +160,14 @@ export class ErrorReplies {
     if (status === 503 && this.dismiss(request)) all["connection"] = "close";
     // A follower must recognise that its leader is none.
     const isForFollower = refusal.code === "not_leader" && request?.headers.has(FORWARDED_BY);
+    // OTLP has only 400 for data that can never be accepted.
     if (request !== undefined && isOtlp(request.url) && !isForFollower)
-      return statusReply(request, status, `${refusal.code}: ${body.message}`, all);
+      return statusReply(
+        request,
+        status === 422 ? 400 : status,
+        `${refusal.code}: ${body.message}`,
+        all,
+      );
     return new Response(`${JSON.stringify(body)}\n`, {
       status,
       headers: { "content-type": "application/json", ...all },

@@ -132,6 +132,29 @@ test("what a topic excludes is counted in partial_success, in the request's enco
   expect(await values("small")).toHaveLength(2);
 });
 
+test.each([
+  ["traces", { resourceSpans: [], future: 1 }],
+  ["logs", { resourceLogs: [{ scopeLogs: [{ logs: [{}] }] }] }],
+  ["logs", { level: "info" }],
+])("an export of %s with only unknown fields succeeds with a warning", async (signal, body) => {
+  const reply = await exported("future", body, signal);
+
+  expect([reply.status, (await reply.json()).partialSuccess?.errorMessage]).toEqual([
+    200,
+    "1 unknown field beside the events ignored",
+  ]);
+});
+
+test("an export of which the topic excludes everything gets 400", async () => {
+  await post("/broker/topics", '{"name":"tiny","settings":{"max.message.bytes":"1000"}}');
+  const reply = await exported("tiny", logs([{ body: { stringValue: "x".repeat(2000) } }]));
+
+  expect([reply.status, await reply.json()]).toEqual([
+    400,
+    { code: 3, message: expect.stringMatching(/^nothing_stored: /) },
+  ]);
+});
+
 test("an error is a Status in the request's encoding, and an empty request succeeds", async () => {
   const wrong = { authorization: "Bearer wrong" };
   const [json, binary] = [
@@ -159,13 +182,6 @@ const huge = [attribute("a", { stringValue: "x".repeat(1 << 20) })];
 test.each([
   ["another signal", logs([{}]), "traces", 400, "no traces"],
   [
-    "a list under another name",
-    { resourceLogs: [{ scopeLogs: [{ logs: [{}] }] }] },
-    "logs",
-    400,
-    "no logs",
-  ],
-  [
     "a value of two types",
     logs([{ body: { stringValue: "a", intValue: 1 } }]),
     "logs",
@@ -173,7 +189,6 @@ test.each([
     "two types",
   ],
   ["half a byte", logs([{ body: { bytesValue: "A" } }]), "logs", 400, "base64"],
-  ["a plain event", { level: "info" }, "logs", 400, "no logs"],
   [
     "a wrong value after a good record",
     logs([{}, { timeUnixNano: "soon" }]),

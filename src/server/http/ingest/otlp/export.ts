@@ -13,6 +13,7 @@ import { BinaryWire, JsonWire, type Wire } from "./wires.ts";
 
 /** The records' own members may take so many times the largest body. */
 const HELD_MAX = 4;
+const FIRST_LIST = /"resource_?(logs|spans|metrics)"/i;
 
 /** Reads an export. @param reserve Counts more memory for the request, unless there is no room. */
 export async function expand(
@@ -45,9 +46,9 @@ export async function expand(
     ? memoryGate.run("otlp", scope, 4 * body.length, read)
     : read());
   if (!outcome.ok) return outcome;
-  // Unknown fields must be ignored. If there is nothing else, the body is something other than this signal.
-  if (expansion.count === 0 && expansion.unknown > 0)
-    return fail(refuse("invalid_otlp", `Body has unknown fields, and no ${signal}`));
+  // Unknown fields must be ignored. The list of another signal is not unknown, and all of it would be lost.
+  if (expansion.count === 0 && expansion.unknown > 0 && isOtherSignal(body, signal))
+    return fail(refuse("invalid_otlp", `Body has another signal, and no ${signal}`));
   const measured = attempt(() => expansion.measure(), signal, wire);
   if (!measured.ok) return measured;
   const total = measured.value;
@@ -57,6 +58,11 @@ export async function expand(
   return tight === undefined
     ? succeed({ bodies: () => expansion.bodies(total), bytes: total, unknown: expansion.unknown })
     : fail(tight);
+}
+
+function isOtherSignal(body: Buffer, signal: Signal): boolean {
+  const list = FIRST_LIST.exec(body.toString("latin1", 0, 256))?.[1]?.toLowerCase();
+  return list !== undefined && list !== (signal === "traces" ? "spans" : signal);
 }
 
 function attempt<T>(step: () => T, signal: Signal, wire: Wire): Result<T, Refusal> {

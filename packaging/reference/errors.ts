@@ -72,7 +72,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
   unsupported_media_type:
     "[Ingest](http.md#ingest-events) cannot find the events in such a body. Let the sender write JSON.",
   nothing_stored:
-    "The topic's settings exclude them all. The message has the reason for the first.",
+    "The topic's settings exclude them all. The message has the reason for the first. Over OTLP the status is 400.",
   idempotency_key_reused:
     'This one is not stored. Only with `idempotency_key` in the URL of a produce, or in a single record of a batch, a reused key gives `"duplicate":true` and `"differs":true` instead. A hook of the scheme `hmac` gives this error for [another body under a known id](../guides/webhooks.md#duplicate-webhooks).',
   limit_exceeded:
@@ -102,7 +102,7 @@ const ERROR_ADVICE: Readonly<Record<ErrorCode, string>> = {
   records_missing:
     "The object `key` is gone, usually by an expiry rule of the bucket. Put it back, or continue to read `partition` from `next_offset`.",
   sql_unavailable:
-    "It cannot load DuckDB, and everything else works. The message says what is missing: usually glibc 2.25, the packages `libstdc++6` and `libgcc-s1` (on Alpine, `libstdc++`), or the npm package's optional dependencies.",
+    "It cannot load DuckDB or [confine it](../operating/security.md#the-sandbox-of-sql), and everything else works. The message says what is missing: usually glibc 2.25, the packages `libstdc++6` and `libgcc-s1` (on Alpine, `libstdc++`), or the npm package's optional dependencies.",
   internal_error: "Its log has the reason.",
 };
 

@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
+import { landlockVersion } from "../../../src/adapters/io/mod.ts";
 import { hasTools, isAvailable } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { privateMib } from "../../support/process/memory.ts";
@@ -73,3 +74,24 @@ test.if(hasTools("strace"))("without Landlock, SQL works and the node warns once
   await node.kill("SIGTERM");
   expect(node.lines.filter(({ event }) => event === "sql_not_confined")).toHaveLength(1);
 });
+
+test.if(hasTools("strace") && landlockVersion() > 0)(
+  "a confinement that fails gives sql_unavailable with its cause",
+  async () => {
+    const call = "landlock_restrict_self";
+    const wrapper = [
+      "strace",
+      "-Dfo/dev/null",
+      "--seccomp-bpf",
+      `-etrace=${call}`,
+      `-einject=${call}:error=EPERM`,
+    ];
+    await using node = await startNode({ dataDir: testDirectory(), wrapper });
+
+    for (let time = 0; time < 2; time++)
+      expect(await post(node, "/broker/sql", "select 1")).toMatchObject({
+        error: "sql_unavailable",
+        message: expect.stringMatching(/Cannot confine.*EPERM/),
+      });
+  },
+);

@@ -31,7 +31,7 @@ export async function serveQueries(confineTo: (directory: string) => void): Prom
     try {
       if ("engine" in head && !isConfined) {
         await loadCode(head.engine);
-        confineTo(head.engine.spillDirectory);
+        confine(confineTo, head.engine);
         isConfined = true;
       }
       node.send({ ask: "end", ...(await run(node, head, body)) });
@@ -56,6 +56,16 @@ async function loadCode({ library }: SqlEngine): Promise<void> {
     loadDuckDb(library);
   } catch (error) {
     const message = `Cannot load DuckDB, which needs libstdc++, libgcc_s, and glibc 2.25 or musl. Install libstdc++6 on Debian and Ubuntu, or libstdc++ on Alpine and Fedora. ${(error as Error).message}`;
+    throw new Refused(refuse("sql_unavailable", message));
+  }
+}
+
+/** A kernel that has Landlock and refuses it runs no statement, since the node's log would not say that SQL is unconfined. */
+function confine(confineTo: (directory: string) => void, { spillDirectory }: SqlEngine): void {
+  try {
+    confineTo(spillDirectory);
+  } catch (error) {
+    const message = `${(error as Error).message}. Allow the node all three system calls of Landlock`;
     throw new Refused(refuse("sql_unavailable", message));
   }
 }

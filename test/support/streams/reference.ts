@@ -210,9 +210,15 @@ const sumOf = (values: readonly unknown[]): { sum: number | bigint | null; avg: 
   return { sum: sum + 0, avg: sum / numbers.length + 0 };
 };
 
-/** The minimum or maximum of the numbers among the values, or of the texts if there are no numbers. */
-function extreme(values: readonly unknown[], direction: number): unknown {
-  if (values.some(isReallyNumber))
+/** The minimum or maximum of the numbers among the values, or of the texts if there are no numbers. @param field The values of all groups. */
+function extreme(
+  values: readonly unknown[],
+  direction: number,
+  field: readonly unknown[],
+): unknown {
+  const isNumberField =
+    field.some(isReallyNumber) && field.every((v) => typeof v !== "string" || isNumeric(v));
+  if (values.some(isNumberField ? isNumeric : isReallyNumber))
     return values
       .filter(isNumeric)
       .map(toNumber)
@@ -285,6 +291,8 @@ export function twinAggregates(
   if (spec === undefined && groupBy.length === 0 && groups.length === 0)
     groups.push({ id: "", values: [], start: 0, end: 0, members: [] });
   groups.sort((a, b) => a.start - b.start || order.indexOf(a.id) - order.indexOf(b.id));
+  const valuesOf = (name: string) =>
+    [...groups.values()].flatMap(({ members }) => members.map(({ record }) => record[name]));
   const rows = groups.map(({ values, start, end, members }) => {
     const as = members.map(({ record }) => get(record, "a"));
     const bs = members.map(({ record }) => get(record, "b"));
@@ -296,8 +304,8 @@ export function twinAggregates(
       with_b: bs.filter((v) => v !== undefined && v !== null).length,
       sum_a: sum,
       avg_a: avg,
-      min_a: extreme(as, -1),
-      max_b: extreme(bs, 1),
+      min_a: extreme(as, -1, valuesOf("a")),
+      max_b: extreme(bs, 1, valuesOf("b")),
     };
   });
   return { rows, late };

@@ -835,7 +835,7 @@ export class Clients {
     // Check after the current event: a node answers a committed write in the same event loop pass that applies it.
     // A former leader with a stalled disk answers before any node has applied the entry. Only the final check can judge that.
     this.#world.afterwards(node, () => {
-      if (produce.stored !== undefined || !node.replica?.diskWatch.isStalling)
+      if (produce.stored !== undefined || node.replica?.diskWatch.overdueMs === 0)
         produce.checkStored();
     });
   }

@@ -8,7 +8,7 @@ import { DecodeError, type Decoder } from "./decoder.ts";
 
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-const FRAMED_ADVICE = `Not JSON. Records from a schema registry's serializer need "decode":{"type":"registry"}`;
+const FRAMED_ADVICE = `Not JSON. Records from a schema registry's serializer need "decode":{"type":"registry"}, or "decode":{"type":"json","encoding":"confluent"} if they are JSON and their registry runs elsewhere`;
 
 /** Decodes UTF-8 JSON objects. */
 export const jsonDecoder: Decoder = {

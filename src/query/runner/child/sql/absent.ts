@@ -3,11 +3,11 @@
 import { nearField } from "../../../../base/lib/text/nearest.ts";
 import { written } from "../../../../base/lib/text/sql-name.ts";
 import type { Refused } from "../refused.ts";
+import { refusalBy } from "./guards/table.ts";
 import type { TableLoader } from "./load.ts";
 import type { Shape } from "./shape.ts";
-import { invalid } from "./tree.ts";
 
-const FRAMED = `None is a JSON object. Records from a schema registry's serializer need "decode":{"type":"registry"}, which is --decode on the command line`;
+const FRAMED = `None is a JSON object. Records from a schema registry's serializer need "decode":{"type":"registry"}, which is --decode on the command line. If their registry runs elsewhere, read JSON with "decode":{"type":"json","encoding":"confluent"}, and give Avro and Protobuf their schemas`;
 const LISTED_MAX = 12;
 
 /** The key of an object that a name most likely means. */
@@ -34,5 +34,5 @@ export function absent(name: string, shapes: readonly Shape[], path: string): Re
       : `The nearest is ${written(like)}`;
   const advice = `${known}. json_extract_string(value, '${path}') is null where a record lacks it`;
   const isPlain = keys.length === 0 && path === `$.${written(name)}`;
-  return invalid(`No record that was read has the field ${name}. ${isPlain ? FRAMED : advice}`);
+  return refusalBy("absentField", name, isPlain ? FRAMED : advice);
 }

@@ -3,11 +3,19 @@
 
 import { written } from "../../../../base/lib/text/sql-name.ts";
 import { absent, mayLack } from "./absent.ts";
-import { mixed, NESTED, type Scalars, STRINGS, scalarTypeOf, TIMES } from "./field-types.ts";
+import {
+  isPartlyQuoted,
+  mixed,
+  NESTED,
+  type Scalars,
+  STRINGS,
+  scalarTypeOf,
+  TIMES,
+} from "./field-types.ts";
 import type { Macros } from "./functions.ts";
+import { misleadingIn } from "./guards/misleading.ts";
 import type { TableLoader } from "./load.ts";
-import { misleadingIn } from "./misleading.ts";
-import type { Arrow, Path } from "./needs.ts";
+import type { Arrow, Path } from "./needs/needs-types.ts";
 import { KIND, type Shape } from "./shape.ts";
 import { callOf, constant, literalOf, type Node, replace } from "./tree.ts";
 import { exact, hasLongFraction, pathOf, spelled } from "./view.ts";
@@ -37,20 +45,20 @@ function readerOf(
   const isText = all.kinds !== 0 && (all.kinds & ~(STRINGS | NESTED)) === 0;
   const declared = tables.map((table) => table.declared(`${path.at(-1)}`)?.number).find(Boolean);
   // A path without keys also leads to the objects, which only their fields have noted.
-  const type = isText || path.length === 0 ? "VARCHAR" : scalarTypeOf(all, declared);
+  const common = isCast && isPartlyQuoted(all) ? undefined : scalarTypeOf(all, declared);
+  const type = isText || path.length === 0 ? "VARCHAR" : common;
   const name = `value->>'${spelled(path, written)}'`;
   if (type === undefined && !isCast)
     throw mixed(
       name,
       shapes.flatMap(({ examples }) => examples),
+      all,
     );
   const isOdd = tables.some(
     ({ stage, columns }) => stage.hasHalfPairs || (columns.value && stage.hasOtherValues),
   );
-  const [isLong, isAsText] = [
-    shapes.some(hasLongFraction),
-    type === undefined || type === "VARCHAR",
-  ];
+  const isLong = shapes.some(hasLongFraction);
+  const isAsText = type === undefined || type === "VARCHAR";
   const json = exact("text_of(v)", isOdd, isLong, isAsText ? MARK : "");
   const text = `json_extract_string(${json}, ${pathOf(path)})`;
   const findings = shapes.flatMap((shape) => misleadingIn(type ?? "JSON", shape, name));

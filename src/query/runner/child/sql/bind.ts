@@ -7,18 +7,16 @@ import { written } from "../../../../base/lib/text/sql-name.ts";
 import { Refused } from "../refused.ts";
 import { absent, mayLack } from "./absent.ts";
 import { typeArrows } from "./arrows.ts";
-import {
-  adapt,
-  checkTraps,
-  guardArrows,
-  looseArrowsIn,
-  readsValue,
-  widenComparisons,
-} from "./dialect.ts";
+import { widenComparisons } from "./dialect/comparisons.ts";
+import { adapt } from "./dialect/rewrites.ts";
 import type { Database } from "./duckdb.ts";
 import { defineFunctions, defineMacros, Macros } from "./functions.ts";
+import { guardArrows, readsValue } from "./guards/loose-arrows.ts";
+import { guardOrders } from "./guards/orders.ts";
+import { mayOrder } from "./guards/plan.ts";
+import { refusalBy } from "./guards/table.ts";
+import { checkTraps } from "./guards/traps.ts";
 import { BUILT_IN, type TableLoader } from "./load.ts";
-import { mayOrder, orderedAmong } from "./order.ts";
 import { textOf } from "./parse.ts";
 import { type Result, resultOf } from "./result.ts";
 import { folded, invalid, type Node } from "./tree.ts";
@@ -98,30 +96,15 @@ export function bind(
     missing.push(next);
     outcome = attempt();
   }
-  if (!guardOrders(database, statement, sql, views, macros)) return { views, result: outcome };
+  if (!mayOrder(sql)) return { views, result: outcome };
+  const misleading = [...views.flatMap((view) => view.misleading()), ...macros.misleading];
+  const mayHaveJson =
+    /json|->/i.test(sql) || views.some(({ types }) => Object.values(types).includes("json"));
+  guardOrders(database, statement, misleading, mayHaveJson);
   const guarded = textOf(database, statement);
+  if (guarded === sql) return { views, result: outcome };
   defineMacros(database, guarded, macros);
   return { views, result: resultOf(database, guarded) };
-}
-
-/** Refuses to order misleading strings, and guards the untyped arrows that are ordered. Returns whether there are such arrows. */
-function guardOrders(
-  database: Database,
-  statement: Node,
-  sql: string,
-  views: readonly View[],
-  macros: Macros,
-): boolean {
-  const misleading = [...views, macros].flatMap((one) => one.misleading);
-  const suspects = [...misleading, ...looseArrowsIn(statement)];
-  const hasJson =
-    /json|->/i.test(sql) || views.some(({ types }) => Object.values(types).includes("json"));
-  if (!mayOrder(sql) || (suspects.length === 0 && !hasJson)) return false;
-  const ordered = Array.from(orderedAmong(database, statement, suspects), (suspect) =>
-    "complaint" in suspect ? raise(invalid(suspect.complaint)) : suspect.source,
-  );
-  guardArrows(statement, (arrow) => ordered.some(({ isCall }) => isCall(arrow)));
-  return ordered.length > 0;
 }
 
 /** The columns that a complaint can be about. In a subquery, the binder complains of the table before a name that it misses. */
@@ -160,9 +143,7 @@ function checkOuterNames(tables: readonly TableLoader[], keys: ReadonlySet<strin
       mayBeOuter,
     } of table.needs.uses)
       if (isDirect && mayBeOuter && keys.has(folded(name)) && lacks(table, name, keys))
-        throw invalid(
-          `${name} can mean a field that the records read of ${table.needs.name} lack, or that of another table: write its table before it`,
-        );
+        throw refusalBy("outerName", name, table.needs.name);
 }
 
 /** Gives a column of nulls the first type that ends a complaint. Returns what binding gives then. */

@@ -51,6 +51,7 @@ const SYMBOLS = {
   duckdb_vector_assign_string_element_len: call("void", "ptr", "u64", "ptr", "u64"),
   duckdb_validity_set_row_invalid: call("void", "ptr", "u64"),
   duckdb_create_logical_type: call("ptr", "i32"),
+  duckdb_create_decimal_type: call("ptr", "u8", "u8"),
   duckdb_destroy_logical_type: call("void", "ptr"),
   duckdb_appender_create: call("i32", "ptr", "ptr", "ptr", "ptr"),
   duckdb_append_data_chunk: call("i32", "ptr", "ptr"),
@@ -74,8 +75,11 @@ const SYMBOLS = {
   duckdb_destroy_cast_function: call("void", "ptr"),
 } satisfies Record<string, FFIFunction>;
 
-/** The numbers of DuckDB's types in its C API. */
+/** The numbers of DuckDB's types in its C API. `decimal` is `decimal(38, 9)`. */
 const TYPES = {
+  boolean: 1,
+  hugeint: 16,
+  decimal: 19,
   double: 11,
   timestamp: 12,
   date: 13,
@@ -183,11 +187,13 @@ export class Database implements Disposable {
       new BigUint64Array(new ArrayBuffer(8 * RESULT_WORDS)),
     ];
     try {
-      c.duckdb_prepare(this.#connection, terminated(sql), statement);
+      const prepared = c.duckdb_prepare(this.#connection, terminated(sql), statement);
       this.#refuse(c.duckdb_prepare_error(handleIn(statement)));
-      c.duckdb_execute_prepared_streaming(handleIn(statement), result);
+      check(prepared, "the statement, and gives no reason");
+      const started = c.duckdb_execute_prepared_streaming(handleIn(statement), result);
+      this.#refuse(c.duckdb_result_error(result));
+      check(started, "the statement, and gives no reason");
       for (;;) {
-        this.#refuse(c.duckdb_result_error(result));
         const chunk = c.duckdb_fetch_chunk(ptr(result), 0, 0, 0, 0, 0, ...result);
         if (chunk === null) break;
         try {
@@ -286,7 +292,7 @@ export class Database implements Disposable {
       const [nanos, micros] = [input, output].map(
         (vector) => new BigInt64Array(memoryAt(c.duckdb_vector_get_data(vector), 8 * count).buffer),
       ) as [BigInt64Array, BigInt64Array];
-      micros.set(nanos.map((time) => (time < 0n ? time - 999n : time) / 1000n));
+      micros.set(nanos.map(microsOf));
       const validity = c.duckdb_vector_get_validity(input);
       if (validity === null) return true;
       c.duckdb_vector_ensure_validity_writable(output);
@@ -325,12 +331,23 @@ export class Database implements Disposable {
   }
 }
 
+/** DuckDB writes infinity in every unit as this number, or its negative. */
+const INFINITY = 2n ** 63n - 1n;
+
+function microsOf(nanos: bigint): bigint {
+  if (nanos === INFINITY || nanos === -INFINITY) return nanos;
+  return (nanos < 0n ? nanos - 999n : nanos) / 1000n;
+}
+
 function check(state: number, subject: string): void {
   if (state !== 0) throw new Error(`DuckDB does not accept ${subject}`);
 }
 
 function typeOf(name: TypeName, held: DisposableStack): Address {
-  const type = c.duckdb_create_logical_type(TYPES[name]);
+  const type =
+    name === "decimal"
+      ? c.duckdb_create_decimal_type(38, 9)
+      : c.duckdb_create_logical_type(TYPES[name]);
   held.defer(() => c.duckdb_destroy_logical_type(slotOf(type)));
   return type;
 }
@@ -347,15 +364,31 @@ function rowsOf(chunk: Address): readonly Texts[] {
 const MESSAGE_CHARS_MAX = 1000;
 
 function refusalOf(message: string, { memoryBytesMax, spillBytesMax }: SqlEngine): Refusal {
-  if (/max_temp_directory_size|^IO Error.*No space left/s.test(message))
+  // These errors quote the statement's own texts, which can say anything.
+  const own = /^(?:Invalid Input|Conversion|Binder|Catalog|Parser) Error/.test(message)
+    ? ""
+    : message;
+  if (/max_temp_directory_size|^IO Error.*No space left/s.test(own))
     return statementTooLarge("spill_bytes", spillBytesMax);
   if (
     /^(?:[^:]*: )?Out of Memory Error|^(?:[^:]*: )?(?:failed to (?:pin|allocate)|could not allocate)/.test(
-      message,
+      own,
     )
   )
     return statementTooLarge("memory_bytes", memoryBytesMax);
   // The rest quotes the rewritten statement, or lists every overload of a function.
   const [cause = ""] = message.split(/\s*\n\s*(?:LINE \d|Candidate (?:functions|macros))/, 1);
-  return refuse("invalid_sql", cause.replaceAll(/\s*\n\s*/g, " ").slice(0, MESSAGE_CHARS_MAX));
+  return refuse(
+    "invalid_sql",
+    withoutSettings(cause.replaceAll(/\s*\n\s*/g, " ")).slice(0, MESSAGE_CHARS_MAX),
+  );
+}
+
+/** Cuts a message before the sentence that advises a setting or an extension, since a statement can use neither. */
+function withoutSettings(message: string): string {
+  const advice =
+    /(?<=[.!?] )(?:(?![.!?] ).)*?\b(?:(?:SET|INSTALL|LOAD) [a-z_]+|[Pp]lease try installing)/.exec(
+      message,
+    );
+  return message.slice(0, advice?.index).trimEnd();
 }

@@ -3,11 +3,12 @@
 import { quoted, written } from "../../../../base/lib/text/sql-name.ts";
 import type { DeclaredField } from "../../../operators/mod.ts";
 import { absent, mayLack } from "./absent.ts";
+import { refusalBy } from "./guards/table.ts";
 import type { TableLoader } from "./load.ts";
-import type { Use } from "./needs.ts";
+import type { Use } from "./needs/needs-types.ts";
 import type { Role } from "./roles.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
-import { folded, invalid, type Node } from "./tree.ts";
+import { folded, type Node } from "./tree.ts";
 
 /** A type as `from_json` takes it: a name, a list of one item, or the fields of a struct. */
 export type Structure = string | readonly [Structure] | { readonly [key: string]: Structure };
@@ -24,11 +25,12 @@ export type Scalars = Pick<
   "kinds" | "digits" | "scale" | "isLong" | "isRounded" | "isHuge" | "isFar"
 >;
 
-const NUMBERS = KIND.integer | KIND.fraction | KIND.exponent;
+/** The kinds that JSON writes as numbers. */
+export const NUMBERS = KIND.integer | KIND.fraction | KIND.exponent;
 /** The kinds of strings in ISO 8601. */
 export const TIMES = KIND.date | KIND.time | KIND.nanos;
 /** The kinds that JSON writes as strings. */
-export const STRINGS = KIND.text | KIND.empty | KIND.infinite | TIMES;
+export const STRINGS = KIND.text | KIND.empty | KIND.numeral | KIND.infinite | TIMES;
 /** The kinds that contain other values. */
 export const NESTED = KIND.object | KIND.list;
 
@@ -45,7 +47,7 @@ export function scalarTypeOf(shape: Scalars, declared: Declared): string | undef
   const areAll = (some: number): boolean => (kinds & ~some) === 0;
   if (shape.kinds === 0) return "NULL";
   if (kinds === KIND.boolean) return "BOOLEAN";
-  if ((kinds & NUMBERS) !== 0 && areAll(NUMBERS | KIND.infinite))
+  if ((kinds & NUMBERS) !== 0 && areAll(NUMBERS | KIND.numeral | KIND.infinite))
     return numberTypeOf(shape, declared);
   if (kinds === KIND.date) return "DATE";
   if (kinds !== 0 && areAll(KIND.date | KIND.time)) return "TIMESTAMPTZ";
@@ -66,6 +68,16 @@ function numberTypeOf(
   return isRounded ? undefined : "DOUBLE";
 }
 
+/** Whether a field has numbers, and plain numbers in strings. It is a number, but a cast of it starts from each value's own text. */
+export const isPartlyQuoted = ({ kinds }: Scalars): boolean =>
+  (kinds & NUMBERS) !== 0 && (kinds & KIND.numeral) !== 0;
+
+/** A type that keeps every digit of a field's numbers, quoted or not, as a statement writes it; undefined if there is none. */
+export function exactTypeOf({ kinds, digits, scale }: Scalars): string | undefined {
+  if ((kinds & KIND.exponent) !== 0 || digits + scale > DECIMAL_DIGITS_MAX) return undefined;
+  return scale === 0 ? "hugeint" : `decimal(${DECIMAL_DIGITS_MAX}, ${scale})`;
+}
+
 /** The kind of a field and of each field inside of it, by their paths. */
 export function kindsOf(path: string, type: Structure): readonly (readonly [string, FieldType])[] {
   const members = typeof type === "string" || Array.isArray(type) ? [] : Object.entries(type);
@@ -84,10 +96,10 @@ function fieldTypeOf(type: Structure): FieldType {
 }
 
 /** The refusal of a field without a common type. @param spelled The field as a statement can name it. */
-export const mixed = (spelled: string, examples: readonly string[]): Error =>
-  invalid(
-    `${spelled} has values such as ${examples.slice(0, 4).join(" and ")}, which have no common type. Write (${spelled})::varchar for their text, or try_cast(${spelled} as double), which is null for what is no number`,
-  );
+export function mixed(spelled: string, examples: readonly string[], values: Scalars): Error {
+  const type = (values.isLong ? exactTypeOf(values) : undefined) ?? "double";
+  return refusalBy("mixedTypes", spelled, examples.slice(0, 4).join(" and "), type);
+}
 
 /** Finds the types of the fields of one topic, by the way in which a statement uses them. */
 export class FieldTypes {
@@ -119,7 +131,7 @@ export class FieldTypes {
       if (twins.length === 1 || spellings.length === 0) return twins;
       if (exact.length === 1) return exact;
       const paths = twins.map(({ key }) => `value->>'$.${[...path, key].map(written).join(".")}'`);
-      throw invalid(`Fields differ only in case, which SQL ignores: write ${paths.join(" or ")}`);
+      throw refusalBy("caseTwins", paths.join(" or "));
     });
   }
 
@@ -147,10 +159,11 @@ export class FieldTypes {
     if (kinds === KIND.list && shape.item !== undefined && !isJson)
       return [this.typeOf(shape.item, path, true)];
     const type = scalarTypeOf(shape, this.#table.declared(path.at(-1) ?? "")?.number);
-    if (type !== undefined) return type;
+    const isOnlyCast = !isItem && hasRole("cast") && !hasRole("shown", "other");
+    if (type !== undefined && !(isOnlyCast && isPartlyQuoted(shape))) return type;
     for (const { use, keys } of this.#usesInside(name)) this.#noteInJson(use, shape, path, keys);
     const isMixed = !isItem && (kinds & ~NESTED) !== 0;
-    if (isMixed && hasRole("shown", "other")) throw mixed(spelled, shape.examples);
+    if (isMixed && hasRole("shown", "other")) throw mixed(spelled, shape.examples, shape);
     for (const { parent, role } of isMixed ? ends : [])
       if (role === "cast" && parent) this.asText.add(parent);
     return "JSON";
@@ -181,7 +194,11 @@ export class FieldTypes {
   }
 
   #structOf(shape: Shape, path: readonly string[]): Structure | undefined {
-    const members = this.membersOf(shape, path);
+    // A struct cannot have keys that differ only in case. If the statement spells none of them, only arrows read them.
+    const members = Map.groupBy(this.membersOf(shape, path), ({ key }) => folded(key))
+      .values()
+      .flatMap((twins) => (twins.length === 1 ? twins : []))
+      .toArray();
     const names = new Set(members.map(({ key }) => folded(key)));
     if (shape.isWhole && (shape.isCrowded || names.size < shape.members.size)) return undefined;
     const nulls = this.#usesInside(folded(path.at(-1) ?? ""))

@@ -5,9 +5,10 @@ import { JsonScanner } from "../../../../base/lib/json/json-scanner.ts";
 import { toNumber, toTime } from "../../../operators/mod.ts";
 import type { Database } from "./duckdb.ts";
 import type { Structure } from "./field-types.ts";
-import type { Finding, Misleading } from "./misleading.ts";
+import type { Finding, Misleading } from "./guards/misleading.ts";
+import { GUARDS } from "./guards/table.ts";
 import { HALF_PAIR, withoutMark } from "./stage.ts";
-import { callOf, folded, functionOf, type Node } from "./tree.ts";
+import { callOf, folded, functionOf, type Node, stringOf } from "./tree.ts";
 
 const IS_NUMBER =
   "regexp_matches(typeof(x), '^(U?(TINY|SMALL|BIG|HUGE)?INT(EGER)?|DOUBLE|FLOAT|DECIMAL.*)$')";
@@ -28,6 +29,15 @@ const KEPT = {
   timestamp: "timestamp",
   timestamptz: "timestamptz",
   interval: "interval",
+} as const;
+
+/** What `numeric` means for each type. Only text and decimals can have more digits than it keeps. */
+const NUMERIC_TYPES = {
+  double: "double",
+  hugeint: "hugeint",
+  boolean: "hugeint",
+  decimal: "decimal",
+  varchar: "decimal",
 } as const;
 
 const MACROS = [
@@ -55,6 +65,12 @@ const MACROS = [
   `is_json(x) as typeof(x) = 'JSON'`,
   `as_decimal(x) as x::decimal(38, 18)`,
   `as_double(x) as x::double`,
+  String.raw`exceeds_numeric(x) as if(regexp_matches(x::varchar, '[eE]'),
+    abs(try_cast(x as double) - try_cast(x as decimal(38, 9))::double) > 1e-14 * abs(try_cast(x as double)),
+    regexp_matches(x::varchar, '\.\d{9}0*[1-9]'))`,
+  `as_numeric(x) as if(typeof(x) not in ('DOUBLE', 'FLOAT') and exceeds_numeric(x),
+    error(${stringOf(GUARDS.longNumeric.message())}), cast_to_type(x, numeric_type(x)))`,
+  `try_as_numeric(x) as as_numeric(if(try_cast(x as decimal(38, 9)) is null, null, x))`,
   `as_time(x) as x::timestamptz`,
   `unquoted(x) as if(x::varchar ^@ '"', json_extract_string(x::varchar, '$'), x::varchar)`,
   `day_of(x) as cast_to_type(x, day_type(x))`,
@@ -62,10 +78,10 @@ const MACROS = [
   `utf8_of(x) as if(encode(decode(x, 'replace')) = x, decode(x, 'replace'), null)`,
   `text_of(x) as if(typeof(x) = 'BLOB', utf8_of(try_cast(x as blob)), x::varchar)`,
   `not_struct(x) as if(regexp_matches(typeof(x), 'STRUCT\\(|TIME.*\\]'),
-    error('This is a struct or a list, and no longer the JSON of its record: write x.key or unnest(x), or begin the path at value'), x)`,
+    error(${stringOf(GUARDS.structAsJson.message())}), x)`,
   `json_of(x) as if(typeof(x) in ('BLOB', 'VARCHAR'), if(json_valid(text_of(x)), text_of(x), null), to_json(not_struct(x))::varchar)`,
   `no_number(x, path) as if(json_type(json_extract(x, path)) in ('BIGINT', 'UBIGINT', 'DOUBLE'),
-    error('This ->> or json_extract_string would make text of a number: cast its result, or name the field and use unnest for a list'),
+    error(${stringOf(GUARDS.numberAsText.message())}),
     json_extract_string(x, path))`,
 ];
 
@@ -97,6 +113,7 @@ export function defineFunctions(database: Database): void {
   database.define("exact_json", 2, exactJson);
   for (const [name, types] of Object.entries(CHOICES))
     database.declare(name, { ...KEPT, ...types });
+  database.declare("numeric_type", NUMERIC_TYPES);
 }
 
 /** Defines the macros that some SQL calls, since each takes a millisecond. */

@@ -11,7 +11,7 @@ import type { TableSource } from "../../sql-request.ts";
 import type { NodeChannel } from "../node-channel.ts";
 import type { RecordDecoder } from "../record-decoder.ts";
 import type { Database } from "./duckdb.ts";
-import type { Needs } from "./needs.ts";
+import type { Needs } from "./needs/needs-types.ts";
 import type { Interest } from "./shape.ts";
 import { Stage, type Staged } from "./stage.ts";
 import { folded } from "./tree.ts";

@@ -5,9 +5,22 @@ import { decodeText, encodeText } from "../../../../base/lib/codecs/bytes.ts";
 import { writeJson } from "../../../../base/lib/json/json.ts";
 import type { SqlRequest } from "../../sql-request.ts";
 import type { Database } from "./duckdb.ts";
-import { constant, contains, folded, invalid, type Node, replace, stringOf, walk } from "./tree.ts";
+import { refusalBy } from "./guards/table.ts";
+import { isJsonElements } from "./guards/traps.ts";
+import {
+  constant,
+  contains,
+  folded,
+  functionOf,
+  invalid,
+  type Node,
+  replace,
+  stringOf,
+  walk,
+} from "./tree.ts";
 
-const ONLY_READS = "Statement must read and change nothing: one select, with or values";
+const ONLY_READS =
+  "Statement must read and change nothing: one select, with, values, describe or summarize";
 const TABLE_FUNCTIONS = ["unnest", "range", "generate_series", "json_each", "json_tree"];
 
 interface Token {
@@ -35,11 +48,7 @@ export function parse(database: Database, { sql, params }: SqlRequest): Node {
   const tokens = tokensOf(database, sql);
   const treeOf = (spelled: readonly Token[]): Parsed => {
     const text = withArrowsGrouped(spelled).map((token) => token.text + token.gap);
-    const [row] = database.rows(`select json_serialize_sql(${stringOf(text.join(""))})`);
-    // Unknown places are numbers beyond 2^53, and nothing needs the others.
-    return JSON.parse(row?.[0] ?? "", (key, part) =>
-      key.startsWith("query_location") ? undefined : part,
-    );
+    return serialized(database, text.join(""));
   };
   let parsed = treeOf(tokens);
   if (parsed.error_type === "parser") parsed = treeOf(tokens.map(respelled));
@@ -54,7 +63,8 @@ export function parse(database: Database, { sql, params }: SqlRequest): Node {
   const wanted = Math.max(0, ...numbers.values());
   if (wanted !== params.length)
     throw invalid(`Statement has ${wanted} parameters, but params has ${params.length} values`);
-  nameColumns(statement.node, tokens);
+  const described = statement.node.from_table?.query;
+  nameColumns(described ?? statement.node, tokens);
   walk(statement.node, (node) => {
     checkReads(node);
     if (node.class === "PARAMETER")
@@ -63,7 +73,28 @@ export function parse(database: Database, { sql, params }: SqlRequest): Node {
         constantOf(params[(numbers.get(folded(node.identifier ?? "")) ?? 0) - 1] ?? null),
       );
   });
-  return statement.node;
+  // As a subquery, `describe` can stand wherever a select can.
+  return described
+    ? selectFrom(ownSelect(database, "from (select 1)"), statement.node)
+    : statement.node;
+}
+
+function serialized(database: Database, sql: string): Parsed {
+  const [row] = database.rows(`select json_serialize_sql(${stringOf(sql)})`);
+  // Unknown places are numbers beyond 2^53, and nothing needs the others.
+  return JSON.parse(row?.[0] ?? "", (key, part) =>
+    key.startsWith("query_location") ? undefined : part,
+  );
+}
+
+/** The tree of a select that we have written ourselves. */
+export const ownSelect = (database: Database, sql: string): Node =>
+  serialized(database, sql).statements?.[0]?.node as Node;
+
+/** Gives a select that reads from a subquery another subquery. */
+export function selectFrom(select: Node, subquery: Node): Node {
+  const from = select.from_table ?? {};
+  return { ...select, from_table: { ...from, subquery: { ...from.subquery, node: subquery } } };
 }
 
 /** The text of a statement. */
@@ -159,8 +190,14 @@ function explained(
 }
 
 function checkReads(node: Node): void {
-  if (/_QUERY_NODE$|^SHOW_REF$/.test(node.type ?? "")) throw invalid(ONLY_READS);
-  const name = folded(node.function?.function_name ?? "");
+  if (node.type?.endsWith("_QUERY_NODE")) throw invalid(ONLY_READS);
+  if (node.type === "SHOW_REF" && !node.query)
+    throw invalid(
+      "Statement cannot list tables. Each topic is one: see GET /broker/topics, or ayder topics",
+    );
+  if (functionOf(node) === "current_setting") throw invalid("Statement cannot read settings");
+  const name = functionOf(node.function);
+  if (isJsonElements(node.function)) throw refusalBy("jsonElements", name);
   if (node.type === "TABLE_FUNCTION" && !TABLE_FUNCTIONS.includes(name))
     throw invalid(`Statement can read topics and ${TABLE_FUNCTIONS.join(", ")}, but not ${name}`);
 }

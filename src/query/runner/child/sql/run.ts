@@ -2,7 +2,7 @@
 //
 // 1. `parse` makes a syntax tree, and `needsOf` finds in it the topics and the names that it reads.
 // 2. A `TableLoader` stages those parts of each topic's records, and notes what kinds of values each field has.
-// 3. `bind` derives types from that, and the tree becomes text again.
+// 3. `bind` derives types from that, and applies the guards (`guards/table.ts`). Then the tree becomes text again.
 // 4. The rows go to the node as DuckDB computes them.
 
 import { type Json, writeJson } from "../../../../base/lib/json/json.ts";
@@ -16,7 +16,7 @@ import { distinctNames, rowWriter } from "../row-writer.ts";
 import { bind } from "./bind.ts";
 import { Database } from "./duckdb.ts";
 import { TableLoader } from "./load.ts";
-import { needsOf } from "./needs.ts";
+import { needsOf } from "./needs/needs.ts";
 import { parse } from "./parse.ts";
 import type { View } from "./view.ts";
 

@@ -2,12 +2,14 @@
 
 import { encodeText } from "../../../../base/lib/codecs/bytes.ts";
 import {
+  isDigit,
   type JsonScanner,
   OPEN_LIST,
   OPEN_OBJECT,
   QUOTE,
 } from "../../../../base/lib/json/json-scanner.ts";
 import { exactNumber } from "../../../../base/lib/text/decimal.ts";
+import { SHORT_BYTES_MAX, Strings } from "./text-shape.ts";
 import { folded } from "./tree.ts";
 
 /** The kinds of values, as bits. */
@@ -25,6 +27,8 @@ export const KIND = {
   nanos: 1 << 9,
   object: 1 << 10,
   list: 1 << 11,
+  /** The strings with a plain number, as JSON writes it without an exponent: `"1.10"`, but not `"007"`. */
+  numeral: 1 << 12,
 } as const;
 
 /** The most fields of one object that become columns without being named. */
@@ -32,16 +36,15 @@ export const FIELDS_MAX = 200;
 /** The most keys of a topic that are remembered without being named, and the deepest nesting that gets types. */
 const KEYS_MAX = 5000;
 const DEPTH_MAX = 24;
-const SAMPLES_MAX = 32;
 const EXAMPLE_BYTES_MAX = 80;
 const DOUBLE_DIGITS = 15;
-const [MINUS, DOT, ZERO, NINE] = [45, 46, 48, 57];
+const MINUS = 45;
+const DOT = 46;
+const ZERO = 48;
+const NINE = 57;
 
 const TIME =
   /^(?!0000)\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{1,9})?)?(?:Z|[+-][01]\d(?::?[0-5]\d)?)?)?$/;
-const OFFSET = /(?<=:\d\d(?:\.\d+)? ?)(?:[+-]|\\u002b)[\d:]+$/i;
-/** If each is escaped. */
-const TIME_CHARS_MAX = 6 * 35;
 const DATE_CHARS = 10;
 
 /** Which fields of a topic are looked at. */
@@ -79,11 +82,9 @@ export class Shape {
   isFar = false;
   /** Whether some keys are missing in `members`. */
   isCrowded = false;
-  /** The JSON of the first value of each kind, and of the first strings. */
+  /** The JSON of the first value of each kind. */
   readonly examples: string[] = [];
-  readonly samples: string[] = [];
-  /** Whether all strings differ only in digits, and not in those of a time's offset. */
-  isAligned = true;
+  readonly strings = new Strings();
   readonly members = new Map<string, Member>();
   /** All items of lists, and those at single indexes. */
   item: Shape | undefined;
@@ -95,9 +96,6 @@ export class Shape {
   readonly #depth: number;
   readonly #start: Pick<Member, "next"> = { next: undefined };
   #shown = 0;
-  /** The first string, and where the offset of its time begins, or it ends. */
-  #pattern: Buffer | undefined;
-  #offsetAt = 0;
 
   constructor(interest: Interest, isWhole: boolean, key = "", depth = 0) {
     this.key = key;
@@ -195,9 +193,13 @@ export class Shape {
   #kindOfString(bytes: Buffer, start: number, end: number): number {
     const size = end - start;
     if (size === 0) return KIND.empty;
-    this.isAligned &&= size <= TIME_CHARS_MAX && this.#fitsPattern(bytes, start, size);
-    if (this.samples.length < SAMPLES_MAX) this.samples.push(excerptOf(bytes, start, end));
-    if ((this.kinds & KIND.text) !== 0 || size > TIME_CHARS_MAX) return KIND.text;
+    this.strings.take(bytes, start, end);
+    if (size <= SHORT_BYTES_MAX && isPlainNumber(bytes, start, end)) {
+      this.strings.plainCount += 1;
+      this.#kindOfNumber(bytes, start, end);
+      return KIND.numeral;
+    }
+    if ((this.kinds & KIND.text) !== 0 || size > SHORT_BYTES_MAX) return KIND.text;
     const written = bytes.toString("latin1", start, end);
     // Some writers escape the plus of an offset.
     const text: string = written.includes("\\") ? JSON.parse(`"${written}"`) : written;
@@ -207,18 +209,6 @@ export class Shape {
     this.isFar ||= text < "1678" || text > "2262";
     if (text.length === DATE_CHARS) return KIND.date;
     return size > 26 && /\.\d{7}/.test(text) ? KIND.nanos : KIND.time;
-  }
-
-  #fitsPattern(bytes: Buffer, start: number, size: number): boolean {
-    if (this.#pattern === undefined) {
-      this.#pattern = Buffer.from(bytes.subarray(start, start + size));
-      this.#offsetAt = OFFSET.exec(this.#pattern.toString("latin1"))?.index ?? size;
-    }
-    for (let i = 0; i < size; i++) {
-      const [own, first] = [bytes[start + i] as number, this.#pattern[i] as number];
-      if (own !== first && !(i < this.#offsetAt && isDigit(own) && isDigit(first))) return false;
-    }
-    return size === this.#pattern.length;
   }
 
   #kindOfNumber(bytes: Buffer, start: number, end: number): number {
@@ -246,7 +236,16 @@ export class Shape {
   }
 }
 
-const isDigit = (byte: number): boolean => byte >= ZERO && byte <= NINE;
+function isPlainNumber(bytes: Buffer, start: number, end: number): boolean {
+  const first = bytes[start] === MINUS ? start + 1 : start;
+  let at = first;
+  while (isDigit(bytes[at] as number)) at++;
+  if (at === first || (bytes[first] === ZERO && at > first + 1)) return false;
+  if (at === end) return true;
+  if (bytes[at] !== DOT || ++at === end) return false;
+  while (isDigit(bytes[at] as number)) at++;
+  return at === end;
+}
 
 /** The significant digits of a number. */
 const digitsOf = (text: string): string => text.replace(/e.*|\D/gi, "").replace(/^0+|0+$/g, "");

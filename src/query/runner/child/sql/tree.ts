@@ -27,7 +27,15 @@ export interface Node {
   case_checks?: { then_expr: Node }[];
   else_expr?: Node;
   syntax_type?: string;
-  type_expr?: { type_name: string };
+  type_expr?: Node;
+  type_name?: string;
+  try_cast?: boolean;
+  /** Of a reference like `#2`. */
+  index?: number;
+  orders?: Node[];
+  /** Of `describe` and `summarize`. */
+  query?: Node | null;
+  show_type?: string;
   order_bys?: { type: string; orders: Node[] };
   null_order?: string;
   subquery?: { node: Node };
@@ -90,9 +98,13 @@ export function contains(node: Node, test: (part: Node) => boolean): boolean {
 
 /** Turns a node into another expression, in its place and with its alias. `other` must not contain the node itself. */
 export function replace(node: Node, other: Node): void {
-  const { alias = "" } = node;
+  replaceWhole(node, { ...other, alias: node.alias ?? "" });
+}
+
+/** Turns a node of any kind into another, in its place. */
+export function replaceWhole(node: Node, other: Node): void {
   for (const key of Object.keys(node)) delete node[key as keyof Node];
-  Object.assign(node, other, { alias });
+  Object.assign(node, other);
 }
 
 /** The operands of a function or an operator. */
@@ -105,6 +117,15 @@ export const functionOf = (node: Node | undefined): string => folded(node?.funct
 /** Whether a node converts its operand, which then needs no type of its own. */
 export const isConversion = (node: Node | undefined): boolean =>
   node?.class === "CAST" || /^to_(?:time|number)$/.test(functionOf(node));
+
+/** Whether a node is the type `numeric` or `decimal` without a precision. */
+export const isBareNumeric = (node: Node | undefined): boolean =>
+  node?.class === "TYPE" &&
+  /^(?:decimal|numeric|dec)$/i.test(node.type_name ?? "") &&
+  !node.children?.length;
+
+/** Whether a source of rows is a `summarize`. */
+export const isSummary = (node: Node | undefined): boolean => node?.show_type === "SUMMARY";
 
 /** The text of a constant of this kind. */
 export const literalOf = (
@@ -127,6 +148,20 @@ export const callOf = (name: string, ...operands: readonly Node[]): Node => ({
   qualified_name: { path: [name] },
   order_bys: { type: "ORDER_MODIFIER", orders: [] },
   arguments: operands.map((operand) => ({ name: "", expression: { ...operand, alias: "" } })),
+});
+
+/** Makes a cast of a copy of an expression. @param sizes Such as the precision and the scale of a decimal. */
+export const castOf = (operand: Node, type: string, sizes: readonly number[] = []): Node => ({
+  class: "CAST",
+  type: "OPERATOR_CAST",
+  child: { ...structuredClone(operand), alias: "" },
+  type_expr: {
+    class: "TYPE",
+    type: "TYPE",
+    type_name: type,
+    qualified_name: { path: [type] },
+    children: sizes.map((size) => constant("INTEGER", `${size}`)),
+  },
 });
 
 /** DuckDB ignores the case of ASCII letters in names. */

@@ -3,29 +3,29 @@
 import { quoted, written } from "../../../../base/lib/text/sql-name.ts";
 import { distinctNames } from "../row-writer.ts";
 import { STAGE } from "./duckdb.ts";
-import { type FieldType, FieldTypes, kindsOf, type Structure, stepOf } from "./field-types.ts";
-import type { Macros } from "./functions.ts";
-import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
-import { type Misleading, misleadingIn } from "./misleading.ts";
-import type { Path, Use } from "./needs.ts";
-import { KIND, type Member, type Shape } from "./shape.ts";
 import {
-  argumentsOf,
-  callOf,
-  folded,
-  invalid,
-  isConversion,
-  type Node,
-  replace,
-  stringOf,
-} from "./tree.ts";
+  type FieldType,
+  FieldTypes,
+  kindsOf,
+  NUMBERS,
+  type Structure,
+  stepOf,
+} from "./field-types.ts";
+import type { Macros } from "./functions.ts";
+import { type Misleading, misleadingIn } from "./guards/misleading.ts";
+import { refusalBy } from "./guards/table.ts";
+import { BUILT_IN, type BuiltIn, FIELD_PREFIX, type TableLoader } from "./load.ts";
+import type { Path, Use } from "./needs/needs-types.ts";
+import { KIND, type Member, type Shape } from "./shape.ts";
+import { argumentsOf, callOf, folded, isConversion, type Node, replace, stringOf } from "./tree.ts";
 
 /** A table as a statement sees it. */
 export interface View {
   /** The name and the expression of each column. */
   readonly columns: readonly (readonly [string, string])[];
   readonly types: Readonly<Record<string, FieldType>>;
-  readonly misleading: readonly Misleading[];
+  /** Finds the strings whose order may mislead, which takes time. */
+  misleading(): readonly Misleading[];
 }
 
 const isBuiltIn = (name: string): name is BuiltIn => Object.hasOwn(BUILT_IN, name);
@@ -71,10 +71,11 @@ export function viewOf(table: TableLoader, macros: Macros): View {
     folded,
   );
   return {
-    misleading: fields.flatMap(([name, , type, shape], i) => {
-      const source = { type, table: needs.name, column: names[i] ?? name };
-      return misleadingIn(type, shape, written(name)).map((finding) => ({ source, ...finding }));
-    }),
+    misleading: () =>
+      fields.flatMap(([name, , type, shape], i) => {
+        const source = { type, table: needs.name, column: names[i] ?? name };
+        return misleadingIn(type, shape, written(name)).map((finding) => ({ source, ...finding }));
+      }),
     columns: [...own, ...fields.map(([name, sql]) => [name, sql] as const)],
     types: Object.fromEntries(fields.flatMap(([name, , type]) => kindsOf(stepOf(name), type))),
   };
@@ -105,9 +106,7 @@ function resolved(use: Use, keys: ReadonlySet<string>, table: string): Use | und
   const [first = "", ...rest] = use.steps;
   const name = folded(first);
   if (keys.has(name) && isBuiltIn(name) && use.role !== "json")
-    throw invalid(
-      `${first} is both a field of ${table} and a built-in column: write ${FIELD_PREFIX}${first} for the field, or _${first} for the column`,
-    );
+    throw refusalBy("builtInName", first, table);
   if (isBuiltIn(name)) return undefined;
   if (keys.has(name)) return use;
   const bare = first.slice(name.startsWith("_") ? 1 : FIELD_PREFIX.length);
@@ -141,7 +140,7 @@ function readerOf({ stage }: TableLoader, member: Member, type: Structure): stri
   const filled = (shape.kinds & KIND.empty) === 0 ? staged : `nullif(${staged}, '""')`;
   if (type === "DATE" || type.startsWith("TIMESTAMP"))
     return `json_extract_string(${filled}, '$')::${type}`;
-  return (shape.kinds & KIND.infinite) === 0
+  return (shape.kinds & (KIND.infinite | KIND.numeral)) === 0
     ? `${filled}::${type}`
     : `trim(${filled}, '"')::${type}`;
 }
@@ -153,7 +152,7 @@ export const exact = (json: string, isOdd: boolean, isLong: boolean, mark = ""):
 /** Whether a double would round some fraction in a field. */
 export const hasLongFraction = (shape: Shape | undefined): boolean =>
   shape !== undefined &&
-  ((shape.isLong && shape.scale > 0) ||
+  ((shape.isLong && shape.scale > 0 && (shape.kinds & NUMBERS) !== 0) ||
     hasLongFraction(shape.item) ||
     shape.members.values().some((member) => hasLongFraction(member.shape)));
 

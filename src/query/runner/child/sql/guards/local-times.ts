@@ -1,17 +1,8 @@
 // `date_trunc` with a zone gives the local time without its zone, so DuckDB would compare it as UTC. This finds such comparisons.
 
-import { comparedBy } from "./roles.ts";
-import { definitionOf, sourcesIn } from "./scopes.ts";
-import {
-  argumentsOf,
-  contains,
-  folded,
-  functionOf,
-  invalid,
-  literalOf,
-  type Node,
-  walk,
-} from "./tree.ts";
+import { comparedBy } from "../roles.ts";
+import { definitionOf, sourcesIn } from "../scopes.ts";
+import { argumentsOf, contains, folded, functionOf, literalOf, type Node, walk } from "../tree.ts";
 
 /** The local times of one statement. */
 export class LocalTimes {
@@ -36,18 +27,14 @@ export class LocalTimes {
     }
   }
 
-  /** Throws `Refused`. */
-  check(node: Node): void {
+  /** Whether a node compares a local time with anything but a plain constant, or a time of the same zone. */
+  isMixedIn(node: Node): boolean {
     const operands = operandsOf(node);
     const zones = operands.map((operand) => this.#zoneOf(operand));
     const zone = zones.find((one) => one !== undefined);
-    if (
-      zone === undefined ||
-      operands.every((operand, i) => zones[i] === zone || isPlainConstant(operand))
-    )
-      return;
-    throw invalid(
-      "date_trunc with a zone gives a local time, which compares only with a constant without an offset. Write date_trunc('day', x, zone) at time zone zone for the moment itself",
+    return (
+      zone !== undefined &&
+      operands.some((operand, i) => zones[i] !== zone && !isPlainConstant(operand))
     );
   }
 

@@ -1,0 +1,71 @@
+// Rewrites the expressions whose meaning a macro cannot change (`../functions.ts`). Each function changes one kind of node, in its place.
+
+import { READS_JSON } from "../roles.ts";
+import {
+  argumentsOf,
+  callOf,
+  constant,
+  functionOf,
+  isBareNumeric,
+  literalOf,
+  type Node,
+  replace,
+  walk,
+} from "../tree.ts";
+
+const DAYS_OR_MORE = /^(?:day|week|month|quarter|year)s?$/i;
+
+/** Adapts a statement to our dialect. */
+export function adapt(statement: Node): void {
+  walk(statement, (node) => {
+    keepDigits(node);
+    addPercentile(node);
+    interpolateAsDouble(node);
+    checkJsonOperand(node);
+  });
+  for (const item of statement.select_list ?? []) showDayAsDate(item);
+}
+
+/** DuckDB's `numeric` has three decimals, where PostgreSQL's keeps all: `0.0004::numeric` becomes `as_numeric(0.0004)`. */
+function keepDigits(node: Node): void {
+  if (node.class !== "CAST" || !isBareNumeric(node.type_expr)) return;
+  replace(node, callOf(node.try_cast ? "try_as_numeric" : "as_numeric", node.child ?? {}));
+}
+
+/** `percentile(x, 95)` becomes `quantile_cont(x, 95 / 100)`. It keeps its `filter` and its window. */
+function addPercentile(node: Node): void {
+  const [values = {}, percent] = argumentsOf(node);
+  if (functionOf(node) !== "percentile" || percent === undefined) return;
+  const share = callOf("divide", callOf("continuous", percent), constant("NUMERIC", "1e2"));
+  const call = callOf("quantile_cont", values, share);
+  Object.assign(node, {
+    function_name: call.function_name,
+    qualified_name: call.qualified_name,
+    arguments: call.arguments,
+  });
+}
+
+/** Between two decimals, DuckDB would cut off the digits that their type lacks: the median of 0.1 and 0.2 would be 0.1. */
+function interpolateAsDouble(node: Node): void {
+  const name = functionOf(node);
+  if (name !== "median" && name !== "quantile_cont") return;
+  const isWithinGroup = name !== "median" && argumentsOf(node).length === 1;
+  const values = isWithinGroup ? node.order_bys?.orders[0]?.expression : argumentsOf(node)[0];
+  if (values !== undefined) replace(values, callOf("continuous", values));
+}
+
+/** A struct has the keys of other records too, so JSON functions must refuse it. `->>` also gives null for a text that is no JSON. */
+function checkJsonOperand(node: Node): void {
+  const name = functionOf(node);
+  const read = READS_JSON.test(name) ? argumentsOf(node)[0] : undefined;
+  const json = node.syntax_type === "SINGLE_ARROW" ? node.lhs : read;
+  if (json !== undefined && json.class !== "CONSTANT")
+    replace(json, callOf(name === "->>" ? "json_of" : "not_struct", json));
+}
+
+/** A column of the result like `date_trunc('day', at)` shows `2024-05-01`, without a time of day. */
+function showDayAsDate(item: Node): void {
+  const unit = literalOf(argumentsOf(item)[0], "STRING") ?? "";
+  if (functionOf(item) === "date_trunc" && DAYS_OR_MORE.test(unit))
+    replace(item, callOf("day_of", item));
+}

@@ -227,8 +227,10 @@ function defaultMessage(code: ErrorCode, request: Request | undefined): string {
     return "The access_token has expired or is not valid here: only tails and watches take one, from POST /auth/token";
   if (hasExpiredToken(request))
     return "The token in the Authorization header has expired. POST /auth/token makes a new one";
-  return request.headers.has("authorization")
-    ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN. With Basic, the password is the token"
+  if (request.headers.has("authorization"))
+    return "The token in the Authorization header is not known. The header has the form: Bearer TOKEN. With Basic, the password is the token";
+  return /\/swagger(\?|$)/.test(request.headers.get("referer") ?? "")
+    ? "The Authorization header is missing: press Authorize at the top of the page, and enter a token"
     : "The Authorization header is missing. Many clients drop it when a redirect leads to another host or port";
 }
 

@@ -313,10 +313,10 @@ describe.if(hasTools("chromium"))("actions in the console", () => {
       await page.getByRole("link", { name: "a/digest" }).click();
       await see(page, "shop-7");
       await see(page, "daily report");
-      await button(row(page, "a/digest"), "Run now").click();
-      await see(page, "Run by hand");
       await page.reload();
       await see(page, "daily report");
+      await button(row(page, "a/digest"), "Run now").click();
+      await see(page, "Run by hand");
       await shoot(page, "schedules");
       await page.getByRole("link", { name: "record 0:0" }).click();
       await page.waitForURL(/topics\/due\?partition=0&offset=0/);

@@ -9,9 +9,11 @@ import "./console.css";
 import { counted } from "./format.ts";
 import { useLoaded, useReply } from "./loading.ts";
 import {
+  adoptToken,
   codeOf,
   type Fields,
   hasNoLeader,
+  hasOwnToken,
   isSignedOut,
   RIGHTS,
   setInCluster,
@@ -86,7 +88,25 @@ function Guard({
   return error ? <Empty title="This view cannot be shown">{wordsOf(error)}</Empty> : children;
 }
 
-function Console({ enter }: { readonly enter: () => void }): VNode {
+/** Calls `changed` when another page has changed the token, also while this one was in the browser's back-forward cache. */
+function useOtherPages(changed: () => void): void {
+  const latest = useRef(changed);
+  latest.current = changed;
+  useEffect(() => {
+    const control = new AbortController();
+    for (const event of ["storage", "pageshow"])
+      addEventListener(event, () => adoptToken() && latest.current(), { signal: control.signal });
+    return () => control.abort();
+  }, []);
+}
+
+interface ConsoleProps {
+  /** Why the last token has ended, if the user did not end it. */
+  readonly notice: string;
+  readonly restart: (notice: string) => void;
+}
+
+function Console({ notice, restart }: ConsoleProps): VNode {
   const address = useAddress();
   const [wantsToken, setWantsToken] = useState(false);
   const rights = useReply(isSignedOut() ? undefined : RIGHTS);
@@ -95,15 +115,25 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
   const main = useRef<HTMLElement>(null);
   // Every view has its topic or namespace second in its address, and then its group or queue.
   const [first = "", name, group] = address.segments;
-  useEffect(() => void (wantsToken || main.current?.focus()), [address.segments.join("/")]);
   useEffect(() => setWantsToken(false), [address]);
   setInCluster(membership?.node_count !== 1);
   const code = codeOf(rights.error);
   const lacksToken = isSignedOut() || code === "unauthorized";
-  const leave = (): void => {
-    signOut();
-    enter();
+  const asksToken = wantsToken || lacksToken;
+  useEffect(() => void (asksToken || main.current?.focus()), [address.segments.join("/")]);
+  const enter = (why = ""): void => {
+    // The address has the last user's statement or search. A link that nobody could open yet stays whole.
+    if (rights.data) history.replaceState(null, "", href(address.segments));
+    restart(why);
   };
+  const leave = (why?: string): void => {
+    signOut();
+    enter(why);
+  };
+  useOtherPages(enter);
+  useEffect(() => {
+    if (code === "unauthorized" && hasOwnToken()) leave("Your token has expired, or was revoked");
+  }, [code]);
   const lacksLeader = useLoaded("ready", hasNoLeader).data === true;
   const why =
     code === "unreachable"
@@ -143,7 +173,7 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
             <span>Change token</span>
           </button>
           {rights.data && (
-            <button type="button" onClick={leave}>
+            <button type="button" onClick={() => leave()}>
               <Icon name="leave" />
               <span>Sign out</span>
             </button>
@@ -160,8 +190,8 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
       </aside>
       <main ref={main} tabIndex={-1}>
         {why && <Elsewhere why={why} nodes={membership?.nodes ?? []} />}
-        {wantsToken || lacksToken ? (
-          <TokenForm done={enter} cancel={lacksToken ? undefined : () => setWantsToken(false)} />
+        {asksToken ? (
+          <TokenForm notice={notice} done={() => enter()} cancel={lacksToken ? undefined : () => setWantsToken(false)} />
         ) : (
           rights.data && (
             <RightsContext.Provider value={rights.data}>
@@ -185,8 +215,9 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
 
 /** Begins anew with each token, so that nothing stays that an earlier one has loaded. */
 function Entrance(): VNode {
-  const [entries, setEntries] = useState(0);
-  return <Console key={entries} enter={() => setEntries(entries + 1)} />;
+  const [{ count, notice }, setEntry] = useState({ count: 0, notice: "" });
+  const restart = (why: string): void => setEntry({ count: count + 1, notice: why });
+  return <Console key={count} notice={notice} restart={restart} />;
 }
 
 render(<Entrance />, document.body);

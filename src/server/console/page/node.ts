@@ -3,9 +3,8 @@
 import { Ayder, AyderError, type Call } from "../../../client/mod.ts";
 import { parseExactly } from "./exact-json.ts";
 import { ROOT } from "./root.ts";
+import { forgetUser, store, stored } from "./stored.ts";
 
-/** The key under which the browser keeps the token. */
-const STORED = "ayder.token";
 /** The token of a node that has none of its own. */
 const KNOWN_TOKEN = "dev";
 const UNKNOWN_TOKEN = "This token is not known, or has expired";
@@ -17,9 +16,12 @@ const PAGE_ITEMS = 200;
 /** The parsed JSON of a reply. The OpenAPI document describes its fields. */
 export type Fields = ReturnType<typeof JSON.parse>;
 
-const token = (): string => localStorage.getItem(STORED) ?? KNOWN_TOKEN;
+const storedToken = (): string => stored("token") ?? KNOWN_TOKEN;
 
-const connect = (bearer = token()): Ayder =>
+/** The token of this tab. */
+let token = storedToken();
+
+const connect = (bearer: string): Ayder =>
   new Ayder({
     nodes: [ROOT],
     token: bearer,
@@ -34,10 +36,25 @@ const connect = (bearer = token()): Ayder =>
   });
 
 /** The client of the node that has served the page. */
-export let ayder = connect();
+export let ayder = connect(token);
 
 /** The route that tells what a token permits. */
 export const RIGHTS = "/auth/token";
+
+/** Takes over the token that the browser keeps, which another tab may have changed. Returns whether it is a new one. */
+export function adoptToken(): boolean {
+  if (token === storedToken()) return false;
+  token = storedToken();
+  ayder = connect(token);
+  return true;
+}
+
+/** Every token begins with an empty browser: it may be another person's. */
+function replaceToken(bearer: string): void {
+  forgetUser();
+  store("token", bearer);
+  adoptToken();
+}
 
 /** Uses another token from now on, and keeps it in the browser, if the node accepts it. Throws otherwise. */
 export async function setToken(text: string): Promise<void> {
@@ -45,21 +62,17 @@ export async function setToken(text: string): Promise<void> {
   // A header cannot carry other characters.
   if (!/^[ -\u00ff]+$/.test(bearer)) throw new AyderError("unauthorized", UNKNOWN_TOKEN);
   await connect(bearer).cluster.text({ path: RIGHTS });
-  localStorage.setItem(STORED, bearer);
-  ayder = connect();
+  replaceToken(bearer);
 }
 
 /** Forgets the token. An empty one takes its place, because the console would try the known token otherwise. */
-export function signOut(): void {
-  localStorage.setItem(STORED, "");
-  ayder = connect();
-}
+export const signOut = (): void => replaceToken("");
 
 /** Whether the user has signed out, and has entered no token since. */
-export const isSignedOut = (): boolean => token() === "";
+export const isSignedOut = (): boolean => token === "";
 
-// Another tab has signed out, or has changed the token.
-window.addEventListener("storage", ({ key }) => key === STORED && location.reload());
+/** Whether this tab uses a token that the user has entered, and that no other tab has replaced. */
+export const hasOwnToken = (): boolean => !isSignedOut() && token === stored("token");
 
 /** Makes a call, and parses its reply without rounding numbers. Throws `AyderError`. */
 export const ask = async (call: Call): Promise<Fields> =>
@@ -133,7 +146,7 @@ export function curlOf({ method, path: target, body, headers = {} }: Call): stri
     ...((method ?? usual) === usual ? [] : [`-X ${method}`]),
     ...(/%2F\.|[[{]/i.test(target) ? ["--path-as-is --globoff"] : []),
     quoted(ROOT + target),
-    `-H "Authorization: Bearer ${token() === KNOWN_TOKEN ? KNOWN_TOKEN : "$AYDER_TOKEN"}"`,
+    `-H "Authorization: Bearer ${token === KNOWN_TOKEN ? KNOWN_TOKEN : "$AYDER_TOKEN"}"`,
     ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
     ...(isInCluster ? ["-H 'Ayder-Forward: 1'"] : []),
     ...(body === undefined ? [] : [isText ? `--data-raw ${quoted(body)}` : "--data-binary @-"]),

@@ -17,11 +17,14 @@ import { pathOf } from "../target.ts";
 
 // Without `validatorUrl: null`, Swagger UI would send requests to another host.
 // `Ayder-Forward` makes a follower ask the leader itself: the page may not follow a redirect to another node.
+// The console's sign-out removes the item `authorized`. A page that is open or cached has the token in memory, so it loads again.
 const SWAGGER_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Ayder API</title>
 <meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="/console/icon.svg">
 <link rel="stylesheet" href="/swagger/swagger-ui.css"><div id="swagger-ui"></div>
 <script src="/swagger/swagger-ui-bundle.js"></script>
 <script>document.documentElement.classList.toggle("dark-mode", matchMedia("(prefers-color-scheme: dark)").matches);
+addEventListener("storage", ({ key, newValue }) => key === "authorized" && newValue === null && location.reload());
+addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
 const root = new URL("..", document.querySelector("script[src]").src).href;
 fetch(root + "openapi.json").then((reply) => reply.text()).then((text) =>
 SwaggerUIBundle({ spec: { ...JSON.parse(text.replaceAll("](/", "](" + root)), servers: [{ url: root }] }, dom_id: "#swagger-ui", validatorUrl: null, persistAuthorization: true,

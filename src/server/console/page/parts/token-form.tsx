@@ -9,13 +9,15 @@ import { Card } from "./layout.tsx";
 
 /** The form. @param cancel Goes back to the present token, if there is one that works. */
 export function TokenForm({
+  notice,
   done,
   cancel,
 }: {
+  readonly notice: string;
   readonly done: () => void;
   readonly cancel: (() => void) | undefined;
 }): VNode {
-  const [error, setError] = useState("");
+  const [error, setError] = useState(notice);
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector("input")?.focus(), []);
   const submit = (event: Event): void => {
@@ -33,7 +35,7 @@ export function TokenForm({
             name="token"
             type="password"
             isRequired
-            hint="A token of RF_BEARER_TOKENS, a user's secret, or the text of a container's /data/generated-token. This browser keeps it."
+            hint="A token of RF_BEARER_TOKENS, a user's secret, or the text of a container's /data/generated-token. This browser keeps it until you sign out."
           />
           {error !== "" && (
             <p class="notice" role="alert">

@@ -14,7 +14,7 @@ import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { Words } from "../../parts/words.tsx";
 import { NewSchedule, schedulePath } from "./create.tsx";
 import { Detail } from "./detail.tsx";
-import { keepRun, RunNote, runOf } from "./runs.tsx";
+import { idOf, RunNote, type Runs, useRuns } from "./runs.tsx";
 import "../queues/queues.css";
 import "./schedules.css";
 
@@ -45,19 +45,17 @@ function nextOf({ next_ms: next, refused, paused }: Schedule): VNode {
   );
 }
 
-/** The last firing, or the last run by hand. */
-function lastOf(row: Schedule): VNode {
-  const lastMs = Math.max(row.last_ms ?? -1, runOf(row)?.timeMs ?? -1);
-  return <Time all={lastMs < 0 ? [] : [lastMs]} />;
-}
+/** The node knows when the last firing was due, and not when it happened. */
+const lastDueOf = ({ last_ms: lastMs }: Schedule): VNode => (
+  <Time all={lastMs === null ? [] : [lastMs]} />
+);
 
-const idOf = ({ topic, name }: Schedule): string => `${topic}/${name}`;
 const isReachable = ({ topic, name }: Schedule): boolean => [topic, name].every(isAddressable);
 
 /** What stands below a row. */
-function belowOf(row: Schedule, isOpen: boolean): VNode | undefined {
+function belowOf(row: Schedule, runs: Runs, isOpen: boolean): VNode | undefined {
   const { topic, refused, refused_message: why } = row;
-  const run = runOf(row);
+  const run = runs.of(row);
   if (refused === undefined && run === undefined && !isOpen) return undefined;
   return (
     <>
@@ -73,7 +71,7 @@ function belowOf(row: Schedule, isOpen: boolean): VNode | undefined {
 }
 
 /** A timer that has fired keeps no record that could be written again. */
-function Buttons(row: Schedule): VNode {
+function Buttons({ row, runs }: { readonly row: Schedule; readonly runs: Runs }): VNode {
   const {
     topic,
     name,
@@ -91,7 +89,7 @@ function Buttons(row: Schedule): VNode {
           {...right}
           call={() => ({ method: "POST", path: `${target}/run` })}
           done={(record) => {
-            keepRun(row, record);
+            runs.add(row, record);
             return `Wrote offset ${record.offset} of partition ${record.partition}`;
           }}
         />
@@ -139,17 +137,18 @@ const TOPIC: Column<Schedule> = {
 
 const columnsOf = (
   hasTopics: boolean,
+  runs: Runs,
   opener: (row: Schedule) => VNode,
 ): readonly Column<Schedule>[] => [
   { label: "Name", kind: "wide", cell: opener },
   ...(hasTopics ? [TOPIC] : []),
   { label: "When", kind: "line", cell: whenOf },
   { label: "Next", cell: nextOf },
-  { label: "Last", isMinor: hasTopics, cell: lastOf },
+  { label: "Last due", isMinor: hasTopics, cell: lastDueOf },
   {
     label: "Actions",
     kind: "actions",
-    cell: (row) => isReachable(row) && <Buttons {...row} />,
+    cell: (row) => isReachable(row) && <Buttons row={row} runs={runs} />,
   },
 ];
 
@@ -164,6 +163,8 @@ export function Schedules({
   const isAll = topic === undefined;
   const list = isAll ? "/broker/schedules" : path`/broker/topics/${topic}/schedules`;
   const call = { path: list + queryOf({ prefix, after, limit: PAGE_SCHEDULES }) };
+  const loaded = useReply<SchedulePage>(call);
+  const runs = useRuns(loaded.data?.schedules);
   const [place, tab] = isAll ? [["schedules"]] : [["topics", topic], "schedules"];
   const link = (query?: Query): string => href(place, { tab, prefix, ...query });
   const opener = (row: Schedule): VNode => (
@@ -189,7 +190,7 @@ export function Schedules({
   );
   return (
     <Card title={isAll ? "All schedules" : "Schedules"} call={call} actions={actions} isFlush>
-      <Shown of={useReply<SchedulePage>(call)}>
+      <Shown of={loaded}>
         {({ schedules, next_after: next, total }) =>
           schedules.length === 0 && after === undefined ? (
             <Empty
@@ -204,8 +205,8 @@ export function Schedules({
                 label="Schedules"
                 rows={schedules}
                 keyOf={idOf}
-                columns={columnsOf(isAll, opener)}
-                detail={(row) => belowOf(row, idOf(row) === opened)}
+                columns={columnsOf(isAll, runs, opener)}
+                detail={(row) => belowOf(row, runs, idOf(row) === opened)}
               />
               <Pager
                 note={`${counted(total, "schedule")} in ${isAll ? "all" : "this topic"}`}

@@ -1,28 +1,41 @@
-// Remembers the last "Run now" of each schedule in the browser's tab. To the node, it is a record and no firing.
+// Notes the last "Run now" of each schedule while it is listed. To the node, it is a record and no firing.
 
 import type { VNode } from "preact";
+import { useEffect, useState } from "preact/hooks";
 import type { Schedule } from "../../../../http/schemas/reply-types.ts";
 import { href } from "../../address.ts";
 import { zonedMoment } from "../../format.ts";
 
 /** The record of a run, and its time. */
-export interface Run {
+interface Run {
   readonly partition: number;
   readonly offset: number;
   readonly timeMs: number;
 }
 
-const itemOf = ({ topic, name }: Schedule): string => `ayder.run/${topic}/${name}`;
-
-/** Keeps a run that has just ended. */
-export function keepRun(schedule: Schedule, { partition, offset }: Omit<Run, "timeMs">): void {
-  const run: Run = { partition, offset, timeMs: Date.now() };
-  sessionStorage.setItem(itemOf(schedule), JSON.stringify(run));
+/** The runs by hand of the listed schedules. */
+export interface Runs {
+  of(schedule: Schedule): Run | undefined;
+  /** Notes a run that has just ended. */
+  add(schedule: Schedule, record: Omit<Run, "timeMs">): void;
 }
 
-/** The last run of a schedule. */
-export const runOf = (schedule: Schedule): Run | undefined =>
-  JSON.parse(sessionStorage.getItem(itemOf(schedule)) ?? "null") ?? undefined;
+/** What tells a schedule from those of all topics. */
+export const idOf = ({ topic, name }: Schedule): string => `${topic}/${name}`;
+
+/** A run ends with its row, because a later schedule of that name is another one. */
+export function useRuns(listed: readonly Schedule[] | undefined): Runs {
+  const [runs, setRuns] = useState<ReadonlyMap<string, Run>>(new Map());
+  useEffect(() => {
+    const ids = listed?.map(idOf);
+    if (ids) setRuns((all) => new Map([...all].filter(([id]) => ids.includes(id))));
+  }, [listed]);
+  return {
+    of: (schedule) => runs.get(idOf(schedule)),
+    add: (schedule, { partition, offset }) =>
+      setRuns((all) => new Map(all).set(idOf(schedule), { partition, offset, timeMs: Date.now() })),
+  };
+}
 
 /** A line about a run, with a link to its record. */
 export const RunNote = ({

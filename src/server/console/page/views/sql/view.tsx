@@ -7,19 +7,18 @@ import { useLoaded, useReply } from "../../loading.ts";
 import { wordsOf } from "../../node.ts";
 import { CopyCurl } from "../../parts/curl.tsx";
 import { Card, Empty, Page } from "../../parts/layout.tsx";
+import { store, stored } from "../../stored.ts";
 import { ResultCard } from "./result.tsx";
 import { run, sqlCall } from "./run.ts";
 import "./sql.css";
 import { Tables, tableOf } from "./tables.tsx";
 
-/** The key under which the browser keeps earlier statements. */
-const STORED = "ayder.statements";
 const HISTORY_MAX = 20;
 const KEPT_CHARS_MAX = 20_000;
 
 function history(): readonly string[] {
   try {
-    return JSON.parse(localStorage.getItem(STORED) ?? "[]");
+    return JSON.parse(stored("statements") ?? "[]");
   } catch {
     return [];
   }
@@ -27,7 +26,7 @@ function history(): readonly string[] {
 
 function remember(sql: string): void {
   const all = [sql, ...history().filter((other) => other !== sql)].slice(0, HISTORY_MAX);
-  if (sql.length <= KEPT_CHARS_MAX) localStorage.setItem(STORED, JSON.stringify(all));
+  if (sql.length <= KEPT_CHARS_MAX) store("statements", JSON.stringify(all));
 }
 
 const examplesFor = (table: string): Readonly<Record<string, string>> => ({
@@ -87,7 +86,8 @@ export function SqlView({ query: { q, decode } }: Address): VNode {
   const [runs, setRuns] = useState(0);
   const load = async (signal: AbortSignal) => {
     const result = await run(statement, signal);
-    remember(q ?? "");
+    // The user may have signed out meanwhile.
+    if (!signal.aborted) remember(q ?? "");
     return result;
   };
   const { data, error } = useLoaded(q && `${runs} ${isDecoded} ${q}`, load, Infinity);

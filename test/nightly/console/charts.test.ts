@@ -146,7 +146,7 @@ describe.if(hasTools("chromium"))("the console's charts, in Chromium", () => {
       };
       const edge = await rightOf(page.locator(".sql-rows"));
       expect(await rightOf(page.getByText(line, { exact: true }))).toBeLessThan(edge);
-      await page.getByText("No chart: no column has amounts").waitFor();
+      expect(await page.getByText("No chart").count()).toBe(0);
       await photograph(page, "select-all");
     });
   });

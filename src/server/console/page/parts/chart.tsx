@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { type Clock, LOCAL } from "../clocks.ts";
-import { drawMarks, type Mark } from "./chart-marks.ts";
+import { drawMarks, type Mark, pointedIndex } from "./chart-marks.ts";
 
 /** Further series repeat the colours, with hollow marks. */
 const COLOURS = 6;
@@ -53,7 +53,12 @@ function optionsOf(
     ...(timeZone && { tzDate: (ms) => uPlot.tzDate(new Date(ms), timeZone) }),
     legend: { show: false },
     padding: [8, 22, 0, 0],
-    cursor: { y: false, drag: { x: false }, points: { size: 7 } },
+    cursor: {
+      y: false,
+      drag: { x: false },
+      points: { size: 7 },
+      ...(isDiscrete && { dataIdx: (plot, _, index) => pointedIndex(plot, index) }),
+    },
     scales: {
       ...(isDiscrete && { x: { range: rangeOfRows } }),
       y: { range: (_, min, max) => [Math.min(0, min ?? 0), 1.1 * Math.max(0, max ?? 0) || 1] },
@@ -88,7 +93,7 @@ function optionsOf(
       }),
     ],
     hooks: {
-      setCursor: [({ cursor }) => point(cursor.idx ?? undefined)],
+      setCursor: [({ cursor }) => point(cursor.idxs?.[0] ?? undefined)],
       draw: isDiscrete
         ? [
             (plot) =>

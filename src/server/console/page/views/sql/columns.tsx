@@ -15,17 +15,22 @@ type ResultColumn = Column<readonly Cell[]>;
 
 const SPARE: ResultColumn = { label: "", kind: "wide", cell: () => "" };
 
-/** The columns of a table. @param timeAt The column whose times a chart shows. */
-export function columnsOf(result: Rows, timeAt: number | undefined): ResultColumn[] {
+/** The columns of a table. Bars compare with the largest of all rows, so only a whole result has them. @param timeAt The column whose times a chart shows. */
+export function columnsOf(
+  result: Rows,
+  isWhole: boolean,
+  timeAt: number | undefined,
+): ResultColumn[] {
   const own = result.columns.map((_, at) => columnOf(result, at, at === timeAt));
   const amounts = cellsOf(result, own.length - 1);
   if (
+    !isWhole ||
     own.length < 2 ||
     own.at(-1)?.kind !== "number" ||
     !amounts.every((one): one is number => typeof one === "number" && one >= 0)
   )
     return own.some(({ kind }) => kind === "wide") ? own : [...own, SPARE];
-  const largest = Math.max(...amounts);
+  const largest = amounts.reduce((most, one) => Math.max(most, one), 0);
   return [
     ...own,
     { label: "", kind: "wide", cell: (row) => <Bar share={Number(row.at(-1)) / largest} /> },

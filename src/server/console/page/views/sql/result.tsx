@@ -11,19 +11,22 @@ import { Card, Empty } from "../../parts/layout.tsx";
 import { Pager, Table } from "../../parts/table.tsx";
 import { columnsOf } from "./columns.tsx";
 import { download, type Result, type Statement, sqlCall } from "./run.ts";
-import { seriesOf } from "./series.ts";
+import { chartOf } from "./series.ts";
 
 const SHOWN_CELLS_MAX = 5000;
 const SHOWN_ROWS_MAX = 500;
 /** The numbers of the axis. Those of a result can be far below 1. */
 const AXIS = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 4 });
 
+const savedWith = ({ length }: readonly string[]): string =>
+  `Saved from a new run${length === 0 ? "" : ` with ${counted(length, "warning")}`}, whose rows may differ`;
+
 function Download({ statement }: { readonly statement: Statement }): VNode {
-  const [said, say] = useState("");
+  const [said, say] = useState("A download runs the statement again");
   const click = (): void => {
     say("Running…");
     download(statement).then(
-      (notes) => say(notes.length === 0 ? "" : `Saved with ${counted(notes.length, "warning")}`),
+      (notes) => say(savedWith(notes)),
       (error: unknown) => say(wordsOf(error)),
     );
   };
@@ -47,8 +50,10 @@ export function ResultCard({
   readonly result: Result;
 }): VNode {
   const { columns, rows, stats, notes } = result;
-  const found = useMemo(() => seriesOf(result), [result]);
+  const isWhole = stats !== undefined;
+  const found = useMemo(() => chartOf(result, isWhole), [result]);
   const series = found && "lines" in found ? found : undefined;
+  const shownColumns = useMemo(() => columnsOf(result, isWhole, series?.timeAt), [result]);
   const first = rows.slice(
     0,
     Math.min(SHOWN_ROWS_MAX, Math.ceil(SHOWN_CELLS_MAX / columns.length)),
@@ -81,12 +86,7 @@ export function ResultCard({
         <Empty title="No rows" />
       ) : (
         <div class="sql-rows">
-          <Table
-            label="Result"
-            rows={first}
-            keyOf={(_, i) => i}
-            columns={columnsOf({ ...result, rows: first }, series?.timeAt)}
-          />
+          <Table label="Result" rows={first} keyOf={(_, i) => i} columns={shownColumns} />
         </div>
       )}
       {first.length < rows.length && (

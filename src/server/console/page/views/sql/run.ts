@@ -7,7 +7,7 @@ import type { SqlReply } from "../../../../http/schemas/reply-types.ts";
 import { ayder, type Fields } from "../../node.ts";
 import type { Cell, Rows } from "./rows.ts";
 
-const ROWS_MAX = 10_000;
+const ROWS_MAX = 50_000;
 const CHARS_MAX = 8_000_000;
 /** Longer than a statement may run by default. */
 const TIMEOUT_MS = 60_000;

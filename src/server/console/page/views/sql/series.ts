@@ -32,10 +32,27 @@ interface Roles {
 }
 
 /**
+ * The series of a result, or why it has none. Undefined if it does not look like a chart.
+ * @param isWhole A part of a result would show gaps and an end that the data does not have.
+ */
+export function chartOf(result: Rows, isWhole: boolean): Series | NoSeries | undefined {
+  const found = seriesOf(result);
+  // Who lists records, as with `select *`, has not asked for a chart.
+  const listsRecords = result.columns.filter((name) => PLACE.test(name)).length > 1;
+  if (found === undefined || "reason" in found) return listsRecords ? undefined : found;
+  return isWhole
+    ? found
+    : {
+        reason:
+          "the result is too large to draw all of it. Group by a longer time, or choose fewer rows.",
+      };
+}
+
+/**
  * The series of a result, whatever the order of its columns. Each column of numbers is drawn, once for each combination of the
  * texts in the other columns. Undefined if the result lacks a time or a number.
  */
-export function seriesOf(result: Rows): Series | NoSeries | undefined {
+function seriesOf(result: Rows): Series | NoSeries | undefined {
   const times = [...result.columns.keys()].filter((at) => hasTimes(cellsOf(result, at)));
   const timeAt =
     times.find((at) => cellsOf(result, at).some(isText)) ??
@@ -47,8 +64,7 @@ export function seriesOf(result: Rows): Series | NoSeries | undefined {
   const amounts = numbers.filter((at) => !PLACE.test(result.columns[at] ?? ""));
   const names = others.filter((at) => !amounts.includes(at));
   const hasValues = (at: number): boolean => cellsOf(result, at).some((cell) => cell !== null);
-  if (numbers.length === 0) return undefined;
-  if (!amounts.some(hasValues)) return { reason: "no column has amounts, such as count(*)." };
+  if (!amounts.some(hasValues)) return undefined;
   if (cellsOf(result, timeAt).includes(null))
     return { reason: `${result.columns[timeAt]} is null in some rows. Leave them out.` };
   const wanted = seriesBy(result, timeAt, { names, amounts });

@@ -29,9 +29,11 @@ export const NO_ROCKET_KEY = refuse(
   "A rocket topic takes no idempotency_key: the leader keeps its data in memory only",
 );
 
-/** The error for a request that does not fit a consumer group's mode: cursor group (committed offsets) or work queue. */
-export const wrongMode = (group: string, mode: "a cursor group" | "a work queue"): Refusal =>
-  refuse("wrong_group_mode", `Group ${group} is ${mode}`);
+/** The error for a request that does not fit a consumer group's mode: committed offsets or work queue. */
+export const wrongMode = (
+  group: string,
+  mode: "a consumer group, not a work queue" | "a work queue",
+): Refusal => refuse("wrong_group_mode", `Group ${group} is ${mode}`);
 
 /** The refusal of a write that expects another offset than the next one. */
 export const offsetMismatch = (expected: number, next: number): Refusal =>

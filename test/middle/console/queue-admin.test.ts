@@ -5,7 +5,7 @@ import type { Browser, Page } from "playwright-core";
 import type { Ayder } from "../../../src/client/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { patientClient } from "../../support/console-data.ts";
-import { launchBrowser, visit } from "../../support/process/browser.ts";
+import { artefact, launchBrowser, visit } from "../../support/process/browser.ts";
 import { type Cluster, startCluster } from "../../support/process/cluster.ts";
 
 setDefaultTimeout(300_000);
@@ -104,6 +104,57 @@ describe.if(hasTools("chromium"))("steering and questions in the console", () =>
     expect(await status()).toMatchObject({ ready: 2, paused: false, paused_keys: [] });
     expect((await api("groups/hooks/send/jobs?state=dead")).jobs).toMatchObject([{ key: "ada" }]);
   });
+
+  /** Leases all jobs of a queue, rejects those at these offsets, and acknowledges the others. */
+  async function work(topic: string, group: string, rejected: readonly number[]): Promise<void> {
+    const { messages } = await api("lease", { topic, group, limit: 10 });
+    const jobs: { lease: string; offset: number }[] = messages;
+    const leasesOf = (isRejected: boolean): string[] =>
+      jobs
+        .filter(({ offset }) => rejected.includes(offset) === isRejected)
+        .map(({ lease }) => lease);
+    const reject = leasesOf(true).map((lease) => ({ lease }));
+    await api("settle", { topic, group, ack: leasesOf(false), reject });
+  }
+
+  test("a queue retries its own dead job, and not those of a deleted queue of its topic", async () => {
+    await ayder.topics.create("sales", { partitions: 1 });
+    for (const group of ["billing", "mailer"])
+      await api(`groups/sales/${group}`, { mode: "queue", dead_letter: "sales.dead" }, "PUT");
+    for (const value of "abcd") await ayder.produce("sales", value);
+    await work("sales", "mailer", [0, 1, 2]);
+    await work("sales", "billing", [3]);
+    await api("groups/sales/mailer", undefined, "DELETE");
+    await open("queues/sales/billing?state=dead", async (page) => {
+      await page.getByText("1 of 1 job").waitFor();
+      await answer(page, "Retry all", "That is now 1 job");
+      await page.getByText("1 job is back in the queue").waitFor();
+    });
+    const { messages } = await api("lease", { topic: "sales", group: "billing", limit: 10 });
+    expect(messages).toMatchObject([{ value: "d" }]);
+  });
+
+  test.each(["earliest", "latest"])(
+    "the badge, the list and the questions agree in a queue that is created again from the %s",
+    async (from) => {
+      const topic = `again-${from}`;
+      const settings = { mode: "queue", dead_letter: `${topic}.dead` };
+      await ayder.topics.create(topic, { partitions: 1 });
+      await api(`groups/${topic}/work`, settings, "PUT");
+      for (const value of "abc") await ayder.produce(topic, value);
+      await work(topic, "work", [0, 1, 2]);
+      await api(`groups/${topic}/work`, undefined, "DELETE");
+      await api(`groups/${topic}/work`, { ...settings, order: "key", from }, "PUT");
+      await open(`queues/${topic}/work?state=dead`, async (page) => {
+        await page.getByRole("link", { name: "Dead 3" }).waitFor();
+        await page.getByText("3 of 3 jobs").waitFor();
+        await answer(page, "Retry all", "That is now 3 jobs");
+        await page.getByText("3 jobs are back in the queue").waitFor();
+        await page.getByRole("link", { name: "Ready 3" }).waitFor();
+        await page.getByRole("link", { name: "Dead 0" }).waitFor();
+      });
+    },
+  );
 
   test("a queue of a new topic counts the old letters, and discards one of two dead jobs with the same place", async () => {
     const queue = { topic: "twins", group: "work" };
@@ -225,6 +276,30 @@ describe.if(hasTools("chromium"))("steering and questions in the console", () =>
       await page.getByRole("alert").waitFor();
       await page.reload();
       await page.getByText("Lag by partition").waitFor();
+    });
+  });
+
+  // This one is last, because it ends the cluster.
+  test("the name of a node that is down keeps its line, and a change without a majority is refused as a change", async () => {
+    await ayder.topics.create("alone", { partitions: 1 });
+    const [first, second] = await cluster.followers();
+    await open("", async (page) => {
+      await page.setViewportSize({ width: 1280, height: 900 });
+      await first?.kill();
+      for (let i = 0; i < 100; i++) await ayder.produce("alone", "missed");
+      const member = page.locator(".nodes li", { hasText: /behind.*down/ });
+      const name = await member.locator("strong").boundingBox();
+      expect(name?.height).toBeLessThan(30);
+      await page.screenshot({ path: artefact("console-node-down.png") });
+      await page.goto(`${url}/#/queues`);
+      await button(page, "New queue").click();
+      await page.getByLabel("Topic", { exact: true }).fill("alone");
+      await page.getByLabel("Name", { exact: true }).fill("work");
+      await second?.kill();
+      await page.getByText("This node has no leader").waitFor();
+      await button(page, "Create queue").click();
+      const refusal = await page.getByRole("dialog").getByRole("alert").textContent();
+      expect(refusal).toStartWith("A change needs a leader with a majority");
     });
   });
 });

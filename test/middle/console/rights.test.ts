@@ -30,6 +30,10 @@ test.if(hasTools("chromium"))(
       for (const queue of ["billing", "other"])
         await put(`/broker/groups/${name}/${queue}`, '{"mode":"queue"}');
     }
+    await call(node.url, "/broker/groups/orders/billing-reader/reset", {
+      method: "POST",
+      body: '{"to":"earliest"}',
+    });
     await using browser = await launchBrowser();
     const localStorage = [{ name: "ayder.token", value: BILLING.secret }];
     const options = {
@@ -52,6 +56,7 @@ test.if(hasTools("chromium"))(
         pauseOwn: await offers("queues/billing.jobs/billing", /^Pause/, "No ready jobs"),
         pauseOther: await offers("queues/billing.jobs/other", /^Pause/, "No ready jobs"),
         pauseInput: await offers("queues/orders/billing", /^Pause/, "No ready jobs"),
+        resetOwn: await offers("groups/orders/billing-reader", "Reset offsets", "Lag by partition"),
       }).toEqual({
         writeInput: false,
         writeAudit: true,
@@ -60,6 +65,7 @@ test.if(hasTools("chromium"))(
         pauseOwn: true,
         pauseOther: false,
         pauseInput: false,
+        resetOwn: true,
       });
       await page.screenshot({ path: artefact("console-user.png") });
     });

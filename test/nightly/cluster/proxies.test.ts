@@ -40,6 +40,14 @@ async function usePages(url) {
   await using browser = await launchBrowser();
   await visit(browser, `${url}/#/topics`, { ignoreHTTPSErrors: true }, async (page) => {
     await page.getByRole("link", { name: "orders" }).first().waitFor();
+    await page.getByRole("button", { name: "Sign out" }).click();
+    await page.getByLabel("Token", { exact: true }).fill("dev");
+    await page.keyboard.press("Enter");
+    await page.getByRole("link", { name: "SQL", exact: true }).click();
+    await page.getByLabel("Statement").fill("select count(*) as records from bulk");
+    await page.keyboard.press("Control+Enter");
+    await page.getByRole("cell", { name: "3000" }).waitFor();
+    expect(page.url()).toStartWith(`${url}/#/sql`);
     await page.getByRole("link", { name: "Docs" }).click();
     await page.getByRole("link", { name: "Deployment" }).first().click();
     await page.getByRole("button", { name: "Copy" }).first().waitFor();

@@ -19,7 +19,7 @@ describe.if(hasTools("chromium"))("the console's keys and login, in Chromium", (
       await refusal(page, "A key of this name exists already");
       await page.getByLabel("Expires in seconds").fill("-5");
       await button(page, "Store key").click();
-      await refusal(page, "A key expires in 1 to 1,000,000,000,000 seconds");
+      await refusal(page, "A key needs more than 0 seconds to expire");
       await button(page, "Cancel").click();
 
       await button(page, "Edit").click();

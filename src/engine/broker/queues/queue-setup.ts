@@ -196,9 +196,9 @@ export class QueueSetup {
     const name = encodeText(group);
     for (let partition = 0; partition < topic.partitions; partition++)
       if (state.groups.get(topic.id, partition, name) >= 0)
-        return wrongMode(group, "a cursor group");
+        return wrongMode(group, "a consumer group, not a work queue");
     if (this.#members.refusal(topic.id, group, []) !== undefined)
-      return wrongMode(group, "a cursor group");
+      return wrongMode(group, "a consumer group, not a work queue");
     const owner = this.#shares.ownerOfName(topic.name);
     if (this.#limit.fits(owner)) return undefined;
     const { fields, sentence } = this.#limit.refused(owner);

@@ -34,6 +34,12 @@ function current(): Address {
   };
 }
 
+/** Goes from a list's later page to its first, unless the user has left that page. @param after Where the later page begins. */
+export function leavePage(after: string): void {
+  const { segments, query } = current();
+  if (query["after"] === after) location.replace(href(segments, { ...query, after: undefined }));
+}
+
 /** The page's address, kept up to date. */
 export function useAddress(): Address {
   const [address, setAddress] = useState(current);

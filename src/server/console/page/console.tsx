@@ -191,7 +191,11 @@ function Console({ notice, restart }: ConsoleProps): VNode {
       <main ref={main} tabIndex={-1}>
         {why && <Elsewhere why={why} nodes={membership?.nodes ?? []} />}
         {asksToken ? (
-          <TokenForm notice={notice} done={() => enter()} cancel={lacksToken ? undefined : () => setWantsToken(false)} />
+          <TokenForm
+            notice={notice}
+            done={() => enter()}
+            cancel={lacksToken ? undefined : () => setWantsToken(false)}
+          />
         ) : (
           rights.data && (
             <RightsContext.Provider value={rights.data}>

@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { Call } from "../../../client/mod.ts";
+import { leavePage } from "./address.ts";
 import { ask, type Fields } from "./node.ts";
 
 const REFRESH_MS = 2000;
@@ -70,7 +71,12 @@ export function useLoaded<T>(
   return state.key === key ? state : {};
 }
 
-/** The reply to a call, kept up to date. `replies.ts` has its types. */
+/** Whether a page of a list has no items, and none follow. */
+const isPastEnd = (page: Fields): boolean =>
+  page?.next_after === null &&
+  Object.values(page).every((part) => !Array.isArray(part) || part.length === 0);
+
+/** The reply to a call, kept up to date. A last page that has lost its items gives way to the first. `replies.ts` has its types. */
 export function useReply<Reply = Fields>(
   call: Call | string | undefined,
   everyMs?: number,
@@ -78,5 +84,10 @@ export function useReply<Reply = Fields>(
   const whole = typeof call === "string" ? { path: call } : call;
   const load = (signal: AbortSignal): Promise<Reply> =>
     ask({ path: "", attemptsMax: 3, ...whole, signal });
-  return useLoaded(whole && JSON.stringify(whole), load, everyMs);
+  const loaded = useLoaded(whole && JSON.stringify(whole), load, everyMs);
+  useEffect(() => {
+    const after = new URLSearchParams(whole?.path.split("?")[1]).get("after");
+    if (after !== null && isPastEnd(loaded.data)) leavePage(after);
+  }, [loaded.data]);
+  return loaded;
 }

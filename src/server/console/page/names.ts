@@ -15,7 +15,7 @@ export const named = (name: string | null | undefined): string =>
   OPEN + (name ?? "").replace(/[\u2068\u2069]/g, "\ufffd") + CLOSE;
 
 /** A text as a pattern that matches only itself. */
-const literal = (text: string): string => text.replace(/\W/g, "\\$&");
+export const literal = (text: string): string => text.replace(/\W/g, "\\$&");
 
 /** The words after which the node's sentences have a name. */
 const LEADS =

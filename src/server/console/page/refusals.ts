@@ -2,7 +2,7 @@
 
 import { AyderError } from "../../../client/mod.ts";
 import { inWords } from "./format.ts";
-import { wordsOf } from "./node.ts";
+import { codeOf, wordsOf } from "./node.ts";
 
 /** The labels of a form's fields, by the parameters that they fill. */
 export type Labels = Readonly<Record<string, string>>;
@@ -13,6 +13,9 @@ const bound = (ms: string): string => (ms === "0" ? ms : inWords(Number(ms)));
 
 /** The message of an error, which names a field instead of its parameter. */
 export function refusalOf(error: unknown, labels: Labels = {}): string {
+  // The node may speak of a read, with which the change begins.
+  if (codeOf(error) === "no_quorum" || codeOf(error) === "not_leader")
+    return "A change needs a leader with a majority of the nodes, and this node reaches none";
   const words = wordsOf(error);
   const path = error instanceof AyderError ? String(error.reply["parameter"]) : "";
   // The items of a list have one field.
@@ -23,4 +26,12 @@ export function refusalOf(error: unknown, labels: Labels = {}): string {
     ? rule.replace(RANGE, (_, least, most) => `from ${bound(least)} to ${bound(most)}`)
     : rule;
   return `${label} ${inUnits.replace(/\b[a-z]+_[a-z_]+\b/g, (other) => labels[other]?.toLowerCase() ?? other)}`;
+}
+
+/** The message of an action that has failed. It tells if the action may have happened. */
+export function failureOf(error: unknown, labels?: Labels): string {
+  const words = refusalOf(error, labels);
+  return error instanceof AyderError && error.isOutcomeUnknown
+    ? `${words.replace(/\.$/, "")}. The action may have happened all the same.`
+    : words;
 }

@@ -72,7 +72,7 @@ export function eventOf(
 }
 
 function unidentified(idPath: readonly string[] | undefined, header: string | undefined): Refusal {
-  const places = [idPath && `the id ${idPath.join(".")}`, header && `the header ${header}`];
+  const places = [idPath && `the field "${idPath.join(".")}"`, header && `the header ${header}`];
   return refuse(
     "invalid_parameter",
     `The event lacks ${places.filter(Boolean).join(" and ")}, by which this hook knows repeats`,

@@ -5,9 +5,9 @@ import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact
 import type { Call } from "../../../../client/mod.ts";
 import { refreshAll } from "../loading.ts";
 import { unmarked, withNames } from "../names.ts";
-import { ask, type Fields, wordsOf } from "../node.ts";
+import { ask, type Fields } from "../node.ts";
 import { sendOnce } from "../once.ts";
-import { type Labels, refusalOf } from "../refusals.ts";
+import { failureOf, type Labels, refusalOf } from "../refusals.ts";
 import { type Right, type Subject, SubjectContext, useMay } from "../rights.ts";
 import { Command, CopyCurl } from "./curl.tsx";
 import "./double-clicks.ts";
@@ -107,7 +107,7 @@ function useRun(
       succeeded?.();
     } catch (error) {
       const typed = [values["topic"], values["name"], values["group"]];
-      failed(withNames(refusalOf(error, labels), [...typed, name, group]));
+      failed(withNames(failureOf(error, labels), [...typed, name, group]));
     }
     running.current = false;
     setBusy(false);
@@ -161,7 +161,7 @@ function useQuestion(props: ActionProps, failed: (words: string) => void, succee
       if (warning === undefined) run(values);
       else setAsked({ warning, call: props.call(values), values });
     } catch (error) {
-      failed(wordsOf(error));
+      failed(refusalOf(error));
     }
     setCounting(false);
   };
@@ -195,9 +195,17 @@ export function Action(props: ActionProps & { readonly isPrimary?: boolean }): V
   );
 }
 
-/** The values of a form. A text area's line ends stay as they were typed. */
+/** The controls that hold names. Spaces around a name are invisible, and phones add them. */
+const NAMES = ["topic", "group", "name", "namespace", "letters"];
+
+/** The values of a form. Keys, values and a text area's line ends stay as they were typed. */
 export const valuesOf = (form: HTMLFormElement | null): Values =>
-  Object.fromEntries(new FormData(form ?? undefined)) as Values;
+  Object.fromEntries(
+    Array.from(new FormData(form ?? undefined), ([name, text]) => [
+      name,
+      NAMES.includes(name) ? String(text).trim() : String(text),
+    ]),
+  );
 
 /** Controls that together make one call. A token without the right sees them, but cannot change them. */
 export function Form(
@@ -243,20 +251,25 @@ export function Form(
   );
 }
 
-/** A button that opens a form in a dialog. @param opener The words of the button. */
+/** A button that opens a form in a dialog. @param opener The words of the button. @param onOpen Resets what the fields keep outside the dialog. */
 export function FormButton(
   props: ActionProps & {
     readonly opener: string;
+    readonly onOpen?: () => void;
     readonly isPrimary?: boolean;
     readonly children: ComponentChildren;
   },
 ): VNode | null {
   const [isOpen, setOpen] = useState(false);
   if (!useMay(props.needs, props.on)) return null;
+  const open = (): void => {
+    props.onOpen?.();
+    setOpen(true);
+  };
   const close = (): void => setOpen(false);
   return (
     <>
-      <button type="button" class={props.isPrimary ? "primary" : ""} onClick={() => setOpen(true)}>
+      <button type="button" class={props.isPrimary ? "primary" : ""} onClick={open}>
         {props.opener}
       </button>
       {isOpen && (

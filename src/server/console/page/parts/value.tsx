@@ -4,9 +4,12 @@ import type { ComponentChildren, VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { indented, isJson } from "../exact-json.ts";
 import { size } from "../format.ts";
+import { literal } from "../names.ts";
 
 /** Characters of a value in one line of a list. */
 const PREVIEW_CHARS = 240;
+/** A match after so many characters may be out of sight, so its line begins shortly before it. */
+const [LATE_CHARS, LEAD_CHARS] = [32, 10];
 /** Characters or bytes that are shown at first, and more with each click. A megabyte at once would hold up the page. */
 const STEP_CHARS = 20_000;
 const STEP_BYTES = 4096;
@@ -61,8 +64,29 @@ interface Content {
   readonly decoded?: string | undefined;
 }
 
-/** The beginning of a key or a value, in one line. */
-export function Preview({ bytes, decoded }: Content): VNode {
+/** The line around a search's match; undefined if the beginning of the text shows it, or if it has none. */
+function excerptOf({ bytes, decoded }: Content, sought: string): VNode | undefined {
+  const text = decoded ?? (bytes && textOf(bytes, true)) ?? "";
+  const at = text.search(new RegExp(literal(sought), "i"));
+  if (at < LATE_CHARS) return undefined;
+  const end = at + sought.length;
+  return (
+    <code>
+      …{text.slice(at - LEAD_CHARS, at)}
+      <mark>{text.slice(at, end)}</mark>
+      {text.slice(end, end + PREVIEW_CHARS)}
+    </code>
+  );
+}
+
+/** The beginning of a key or a value, in one line. @param sought The text of a search, which the line shows. */
+export function Preview({
+  bytes,
+  decoded,
+  sought,
+}: Content & { readonly sought?: string | undefined }): VNode {
+  const excerpt = sought && excerptOf({ bytes, decoded }, sought);
+  if (excerpt) return excerpt;
   if (decoded !== undefined) return <code>{coloured(decoded.slice(0, PREVIEW_CHARS))}</code>;
   if (bytes === null || bytes.length === 0)
     return <i class="quiet">{bytes === null ? "null" : "empty"}</i>;

@@ -34,9 +34,8 @@ function ttlMsOf({ ttl }: Values): number | undefined {
   if (!ttl) return undefined;
   const ttlMs = Math.round(1000 * Number(ttl));
   if (ttlMs > 0 && ttlMs <= KV_TTL_MS_MAX) return ttlMs;
-  throw new Error(
-    `A key expires in 1 to ${whole(KV_TTL_MS_MAX / 1000)} seconds, or never if the field is empty`,
-  );
+  const rule = ttlMs > 0 ? "cannot expire that late" : "needs more than 0 seconds to expire";
+  throw new Error(`A key ${rule}. Leave the field empty if it should never expire`);
 }
 
 /** The seconds until a key expires, as a form shows them. */

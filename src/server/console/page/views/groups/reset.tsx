@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Call } from "../../../../../client/mod.ts";
-import { counted, recordsIn } from "../../format.ts";
+import { counted, recordsIn, zonedMoment } from "../../format.ts";
 import { useLoaded } from "../../loading.ts";
 import { named } from "../../names.ts";
 import { ask, codeOf, type Fields, path, withJson, wordsOf } from "../../node.ts";
@@ -75,11 +75,16 @@ async function effectInWords(
   return `The group reads ${recordsIn(again)} again and skips ${recordsIn(skipped)}.`;
 }
 
+function targetInWords({ to = "", time = "", offset }: Values): string | undefined {
+  if (to === "time") return `the records from ${zonedMoment(new Date(time).getTime())} on`;
+  return to === "offset" ? `offset ${offset}` : TARGETS[to];
+}
+
 async function warningOf(name: GroupName, values: Values): Promise<string> {
-  const { to = "", partition } = values;
+  const { partition } = values;
   const where = partition ? `partition ${partition}` : "all partitions";
   const effect = await effectInWords(name, values);
-  return `In ${where} of ${named(name.topic)}, ${named(name.group)} continues with ${TARGETS[to]}. ${effect} Its present offsets are lost. Stop its consumers first.`;
+  return `In ${where} of ${named(name.topic)}, ${named(name.group)} continues with ${targetInWords(values)}. ${effect} Its present offsets are lost. Stop its consumers first.`;
 }
 
 const wasReset = ({ partitions }: Fields): string =>
@@ -112,7 +117,7 @@ export const ResetGroup = (name: GroupName): VNode => (
   <FormButton
     opener="Reset offsets"
     label="Reset group"
-    needs="write"
+    needs="consume"
     warning={(values) => warningOf(name, values)}
     call={(values) => resetCall(name, values)}
     done={wasReset}
@@ -139,7 +144,7 @@ export const NewGroup = (): VNode => (
   <FormButton
     opener="New group"
     label="Create group"
-    needs="write"
+    needs="consume"
     isPrimary
     call={(values) => resetCall(nameOf(values), values, { if_new: true })}
     send={(call, values) => create(nameOf(values), call)}

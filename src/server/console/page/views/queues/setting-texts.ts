@@ -50,9 +50,15 @@ function millisecondsOf(seconds: string): number {
   return Math.round(1000 * Number(seconds));
 }
 
+function pausesOf(list: string): number[] {
+  const pauses = list.match(/[^\s,]+/g);
+  if (pauses === null) throw new Error(`The backoff needs seconds, like ${DEFAULTS.backoff}`);
+  return pauses.map(millisecondsOf);
+}
+
 /** The dead-letter topic that a form chooses. */
 export const lettersOf = (topic: string, { copies, letters }: Values): string | null =>
-  copies === "false" ? null : letters?.trim() || `${topic}.dead`;
+  copies === "false" ? null : letters || `${topic}.dead`;
 
 /** The call that sets what the user has edited, and nothing else. @param values Those of all fields on the screen. */
 export function setCall(name: GroupName, values: Values, edits: Values): Call {
@@ -60,12 +66,11 @@ export function setCall(name: GroupName, values: Values, edits: Values): Call {
     fields.some((field) => field in edits && field in values);
   const text = (field: keyof typeof DEFAULTS): string => values[field]?.trim() || DEFAULTS[field];
   const { leased, order, coalesce, header, timeout, max, retain, from } = values;
-  const pauses = text("backoff").match(/[^\s,]+/g) ?? [];
   const body = {
     mode: "queue",
     ...(isEdited("lease") && { lease_ms: millisecondsOf(text("lease")) }),
     ...(isEdited("attempts") && { max_attempts: Number(text("attempts")) }),
-    ...(isEdited("backoff") && { backoff_ms: pauses.map(millisecondsOf) }),
+    ...(isEdited("backoff") && { backoff_ms: pausesOf(text("backoff")) }),
     ...(isEdited("copies", "letters") && { dead_letter: lettersOf(name.topic, values) }),
     ...(isEdited("leased") && { max_leased: leased ? Number(leased) : null }),
     ...(isEdited("order") && { order }),

@@ -243,6 +243,7 @@ export function NewQueue(): VNode {
     <DraftContext value={draft}>
       <FormButton
         opener="New queue"
+        onOpen={() => draft.setEdits(() => ({}))}
         label="Create queue"
         needs="admin"
         isPrimary

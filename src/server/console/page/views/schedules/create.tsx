@@ -28,7 +28,7 @@ function timingOf({ kind, cron, zone, every = "", at = "" }: Values): object {
 function createCall(values: Values): Call {
   const { topic = "", name = "", key, value, missed } = values;
   const body = { ...timingOf(values), missed, key: key || undefined, value, if_absent: true };
-  return withJson(schedulePath(topic.trim(), name), body, "PUT");
+  return withJson(schedulePath(topic, name), body, "PUT");
 }
 
 function created({ name, changed, next_ms: [next] }: Schedule & { changed: boolean }): string {

@@ -18,7 +18,7 @@ const PAGE_TOPICS = 100;
 function createCall({ name = "", partitions, ttl }: Values): Call {
   const ttlMs = parsed("ttl_ms", ttl);
   return withJson("/broker/topics?if_absent=1", {
-    name: name.trim(),
+    name,
     ...(partitions && { partitions: Number(partitions) }),
     ...(ttlMs > 0 && { retention: { ttl_ms: ttlMs } }),
   });

@@ -75,6 +75,7 @@ function columnsOf(
   messages: readonly Listed[],
   linkOf: (message: Listed) => string,
   opened: string | undefined,
+  sought: string | undefined,
 ): readonly Column<Listed>[] {
   const time = (message: Listed): VNode => {
     const [day, clock] = LOCAL.exact(message.timestamp_ms).split(" ");
@@ -115,6 +116,7 @@ function columnsOf(
           <Preview
             bytes={bytesOf(message.value_b64 ?? null)}
             decoded={message.decoded?.value?.json}
+            sought={sought}
           />
         </a>
       ),
@@ -230,7 +232,7 @@ export function Messages({ topic, query }: Props): VNode {
                 label="Messages"
                 rows={page.messages}
                 keyOf={placeOf}
-                columns={columnsOf(page.messages, toggle, opened)}
+                columns={columnsOf(page.messages, toggle, opened, query["text"])}
                 detail={(message) =>
                   placeOf(message) === opened && (
                     <Message topic={name} listed={message} context={query["context"]} />

@@ -61,6 +61,8 @@ const questionOf = async (losses: (string | Promise<string>)[]): Promise<string 
 const configure = ({ topic }: Fields, settings: object): Call =>
   withJson(path`/broker/topics/${topic}/settings`, { settings });
 
+const NOT_APPLIED = "does not apply while cleanup.policy is compact, without delete";
+
 function Retention({ topic }: Props): VNode {
   const limits = Object.keys(LIMITS) as Limit[];
   const settingOf = (value: number): number | null => (value === UNLIMITED ? -1 : value || null);
@@ -73,9 +75,10 @@ function Retention({ topic }: Props): VNode {
         edited(values).map((limit) => [LIMITS[limit], settingOf(parsed(limit, values[limit]))]),
       ),
     );
+  const applies = isDeleting(topic.settings?.["cleanup.policy"]);
   const warning = (values: Values): Promise<string | undefined> =>
     questionOf(
-      edited(values)
+      (applies ? edited(values) : [])
         .map((limit) => [limit, inEffect(topic, limit, parsed(limit, values[limit]))] as const)
         .filter(([limit, value]) => value < inEffect(topic, limit))
         .map(([limit, value]) => lossOf(topic, limit, value)),
@@ -92,12 +95,17 @@ function Retention({ topic }: Props): VNode {
   );
   return (
     <Card title="Retention">
+      {!applies && <p class="notice info">Retention {NOT_APPLIED}.</p>}
       <Form
         label="Save retention"
         needs="admin"
         call={call}
         warning={warning}
-        done={(saved) => `Retention is now: ${keptOf(saved).join(", ")}`}
+        done={(saved) =>
+          applies
+            ? `Retention is now: ${keptOf(saved).join(", ")}`
+            : `Retention is saved, but ${NOT_APPLIED}`
+        }
       >
         {field("ttl_ms", "Keep records for", "12 h or 7 d")}
         {field("max_bytes", "Most per partition", "500 MiB")}

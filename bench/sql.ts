@@ -94,7 +94,13 @@ try {
     }
     for (const [i, binary] of binaries.entries()) {
       const ms = median(own[i] ?? []);
-      rows.push([name, binary, ms.toFixed(0), median(plain).toFixed(0), (ms / median(plain)).toFixed(2)]);
+      rows.push([
+        name,
+        binary,
+        ms.toFixed(0),
+        median(plain).toFixed(0),
+        (ms / median(plain)).toFixed(2),
+      ]);
     }
   }
   printTable(["question", "binary", "ms", "DuckDB's ms", "ratio"], rows);

@@ -104,9 +104,25 @@ export class JsonScanner {
 
   /** Checks any value, and keeps no copy. */
   skip(): void {
+    if (this.#passPlainString()) return;
     const { length } = this;
     this.value();
     this.length = length;
+  }
+
+  /** Passes a string without escapes, which most skipped values are. Returns whether one comes next. */
+  #passPlainString(): boolean {
+    const bytes = this.#bytes;
+    if (bytes[this.at] !== QUOTE) return false;
+    for (let at = this.at + 1; at < bytes.length; at++) {
+      const byte = bytes[at] as number;
+      if (byte === QUOTE) {
+        this.at = at + 1;
+        return true;
+      }
+      if (byte === BACKSLASH || byte < 32) break;
+    }
+    return false;
   }
 
   #container(open: number, depth: number): void {

@@ -9,6 +9,7 @@ import {
   QUOTE,
 } from "../../../../base/lib/json/json-scanner.ts";
 import { exactNumber } from "../../../../base/lib/text/decimal.ts";
+import { isoKindOf, yearAt } from "./iso-times.ts";
 import { SHORT_BYTES_MAX, Strings } from "./text-shape.ts";
 import { folded } from "./tree.ts";
 
@@ -43,9 +44,9 @@ const DOT = 46;
 const ZERO = 48;
 const NINE = 57;
 
-const TIME =
-  /^(?!0000)\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])(?:[T ](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{1,9})?)?(?:Z|[+-][01]\d(?::?[0-5]\d)?)?)?$/;
-const DATE_CHARS = 10;
+/** The years of which every time fits into 64 bits of nanoseconds. */
+const NEAR_YEAR_MIN = 1678;
+const NEAR_YEAR_MAX = 2261;
 
 /** Which fields of a topic are looked at. */
 export interface Interest {
@@ -200,15 +201,21 @@ export class Shape {
       return KIND.numeral;
     }
     if ((this.kinds & KIND.text) !== 0 || size > SHORT_BYTES_MAX) return KIND.text;
-    const written = bytes.toString("latin1", start, end);
+    const kind = this.#kindOfTime(bytes, start, end);
+    if (kind !== undefined) return kind;
     // Some writers escape the plus of an offset.
-    const text: string = written.includes("\\") ? JSON.parse(`"${written}"`) : written;
-    if (!TIME.test(text)) return /^(?:NaN|-?Infinity)$/.test(text) ? KIND.infinite : KIND.text;
-    const day = 10 * text.charCodeAt(8) + text.charCodeAt(9) - 11 * ZERO;
-    if (day > 28 && new Date(text.slice(0, DATE_CHARS)).getUTCDate() !== day) return KIND.text;
-    this.isFar ||= text < "1678" || text > "2262";
-    if (text.length === DATE_CHARS) return KIND.date;
-    return size > 26 && /\.\d{7}/.test(text) ? KIND.nanos : KIND.time;
+    const text: string = JSON.parse(bytes.toString("utf8", start - 1, end + 1));
+    if (/^(?:NaN|-?Infinity)$/.test(text)) return KIND.infinite;
+    const unescaped = Buffer.from(`${text}"`);
+    return this.#kindOfTime(unescaped, 0, unescaped.length - 1) ?? KIND.text;
+  }
+
+  #kindOfTime(bytes: Buffer, start: number, end: number): number | undefined {
+    const kind = isoKindOf(bytes, start, end);
+    if (kind === undefined) return undefined;
+    const year = yearAt(bytes, start);
+    this.isFar ||= year < NEAR_YEAR_MIN || year > NEAR_YEAR_MAX;
+    return KIND[kind];
   }
 
   #kindOfNumber(bytes: Buffer, start: number, end: number): number {

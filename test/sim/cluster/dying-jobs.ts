@@ -102,8 +102,9 @@ export class DyingJobs {
       if (this.#isFull) client.nextMs = world.now + PAUSE_MS;
       else clients.produce(client, topic);
     };
-    // Followers report a full disk once a tick. No real producer writes a whole reserve in that time.
-    clients.reopen({ count: 2, pauseMs: 2 * world.plan.tickMs, begin });
+    // Followers report a full disk once a tick. No real producer writes a whole reserve in that time, but here one
+    // request can have a whole segment.
+    clients.reopen({ count: 1, pauseMs: 2 * world.plan.tickMs, begin });
     let roomMs = world.now;
     const isOver = (): boolean => {
       if (!this.#isFull) roomMs = world.now;

@@ -97,6 +97,7 @@ await store(
       york: `2024-05-01 ${clock} -0400`,
       iso: `2024-05-01T${clock}Z`,
       code: `a-${10 + i}`,
+      clock,
     };
   }),
 );
@@ -140,6 +141,8 @@ test.each([
   ["to_time(york) >= '2024-05-01T12:00:00Z'", 16],
   ["value->>'iso' >= '2024-05-01T12:00:00Z'", 12],
   ["code < 'b'", 24],
+  ["clock >= '12'", 12],
+  ["clock::time < '9:30'", 10],
 ])("they meet the bound in %s", (filter, count) =>
   expectRows(`select count(*) from even where ${filter}`, [[count]]),
 );
@@ -159,18 +162,28 @@ await store("fees", [
 ]);
 
 test.each([
-  ["sum(fee::numeric)", 0.000_43],
   ["round(avg(rate)::decimal, 5)", 0.000_35],
-  ["sum(rate::numeric * n::numeric * 1000::numeric)", 1.7],
-  ["max(tiny::numeric)", 3e-12],
+  ["round(max(tiny)::numeric, 12)", 3e-12],
+  ["round((2.01 / 2)::numeric, 2)", 1.01],
+  ["round((23 / 40 * 100)::numeric)", 58],
+  ["(0.1 / 1 * 3)::numeric = 0.3", true],
+  ["max('50'::numeric * '900.5'::numeric * '0.9'::numeric * n::numeric)", 121_567.5],
   ["sum(try_cast(odd as numeric))", 1.5],
-  ["max((value->'rate')::numeric)", 0.0004],
   ["max(numeric '0.1' + '2e-1'::numeric + true::numeric)", 1.3],
   ["max(null::numeric)", null],
   ["max(rate::decimal(18, 3))", 0],
 ])("a bare numeric keeps its digits in %s", (item, value) =>
-  expectRows(`select ${item} from fees`, [[value]]),
+  expectRows(`select ${item} from fees limit 1`, [[value]]),
 );
+
+test.each([
+  "fee::numeric",
+  "tiny::decimal",
+  "try_cast(fee as numeric)",
+  "(value->'rate')::numeric",
+])("%s would lose digits, and is refused", async (item) => {
+  expect((await sql(`select sum(${item}) from fees`)).message).toContain("three decimals");
+});
 
 const LONG = ["9007199254740993", "9007199254740992", "10000000000000000"];
 await store("ids", [
@@ -200,6 +213,11 @@ test.each([
   expect((await sql(statement)).message).toContain("ordered as text");
 });
 
+test("a later key that is only made of plain numbers is not ordered as text", async () => {
+  const { message } = await sql("select uid || ' ms' as v from ids order by total, v");
+  expect(message).toContain(" ms");
+});
+
 await store("statuses", [
   '{"status":200,"fee":1.5,"http":{"status":"404"},"zip":1067,"big":9007199254740993}',
   '{"status":"200","fee":"1.10","http":{"status":200},"zip":"01067","big":"n/a"}',
@@ -213,14 +231,27 @@ test.each([
   ["select (value->>'fee')::varchar from statuses", column("1.5", "1.10", "-2")],
 ])("numbers beside plain numbers in strings are numbers in %s", expectRows);
 
+test("* and a list show such values as they are stored, and no text of them depends on the select list", async () => {
+  await store("calls", [
+    { args: [1, "1.10"], v: 20 },
+    { args: ["7"], v: "1.10" },
+  ]);
+  expect((await sql("select * from calls")).rows.map((row) => row.slice(-2))).toEqual([
+    [[1, "1.10"], 20],
+    [["7"], "1.10"],
+  ]);
+  const { message } = await sql("select v from calls where v::varchar = '20'");
+  expect(message).toContain("no common type");
+});
+
 test("a string that is no plain number keeps its field from being one", async () => {
   expect((await sql("select sum(zip) from statuses")).message).toContain("no common type");
 });
 
 test.each([
-  ["select F from ids order by 1 desc limit 1 offset 1", "long", /Write (.*), or/, LONG[0]],
+  ["select F from ids order by 1 desc limit 1 offset 1", "long", /Write (.*?), or/, LONG[0]],
   ["select max(F) from statuses", "big", /or (try_cast.*), which/, LONG[0]],
-  ["select max(F) from ids", "items[1][2]", /Write (.*), or/, "1"],
+  ["select max(F) from ids", "items[1][2]", /Write (.*?), or/, "1"],
 ])("the advice for %s with %s works, and loses no digit", async (statement, field, form, value) => {
   const { message } = await sql(statement.replace("F", field));
   const advised = statement.replace("F", form.exec(message)[1]);

@@ -51,7 +51,6 @@ const SYMBOLS = {
   duckdb_vector_assign_string_element_len: call("void", "ptr", "u64", "ptr", "u64"),
   duckdb_validity_set_row_invalid: call("void", "ptr", "u64"),
   duckdb_create_logical_type: call("ptr", "i32"),
-  duckdb_create_decimal_type: call("ptr", "u8", "u8"),
   duckdb_destroy_logical_type: call("void", "ptr"),
   duckdb_appender_create: call("i32", "ptr", "ptr", "ptr", "ptr"),
   duckdb_append_data_chunk: call("i32", "ptr", "ptr"),
@@ -75,11 +74,8 @@ const SYMBOLS = {
   duckdb_destroy_cast_function: call("void", "ptr"),
 } satisfies Record<string, FFIFunction>;
 
-/** The numbers of DuckDB's types in its C API. `decimal` is `decimal(38, 9)`. */
+/** The numbers of DuckDB's types in its C API. */
 const TYPES = {
-  boolean: 1,
-  hugeint: 16,
-  decimal: 19,
   double: 11,
   timestamp: 12,
   date: 13,
@@ -344,10 +340,7 @@ function check(state: number, subject: string): void {
 }
 
 function typeOf(name: TypeName, held: DisposableStack): Address {
-  const type =
-    name === "decimal"
-      ? c.duckdb_create_decimal_type(38, 9)
-      : c.duckdb_create_logical_type(TYPES[name]);
+  const type = c.duckdb_create_logical_type(TYPES[name]);
   held.defer(() => c.duckdb_destroy_logical_type(slotOf(type)));
   return type;
 }

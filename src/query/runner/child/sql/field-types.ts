@@ -8,7 +8,7 @@ import type { TableLoader } from "./load.ts";
 import type { Use } from "./needs/needs-types.ts";
 import type { Role } from "./roles.ts";
 import { KIND, type Member, type Shape } from "./shape.ts";
-import { folded, type Node } from "./tree.ts";
+import { folded, isTextType, type Node } from "./tree.ts";
 
 /** A type as `from_json` takes it: a name, a list of one item, or the fields of a struct. */
 export type Structure = string | readonly [Structure] | { readonly [key: string]: Structure };
@@ -71,6 +71,18 @@ function numberTypeOf(
 /** Whether a field has numbers, and plain numbers in strings. It is a number, but a cast of it starts from each value's own text. */
 export const isPartlyQuoted = ({ kinds }: Scalars): boolean =>
   (kinds & NUMBERS) !== 0 && (kinds & KIND.numeral) !== 0;
+
+/**
+ * Whether a statement makes a number of such a field. `*`, and a list or an object around it, show each value as it is stored. A
+ * decimal would give `1.5` and `"1.10"` other texts, so a cast to text rules it out.
+ */
+function needsNumber({ scale }: Scalars, uses: readonly Use[]): boolean {
+  const isText = ({ parent }: Use): boolean => isTextType(parent?.type_expr);
+  return (
+    uses.some(({ role }) => role === "shown" || role === "other") &&
+    !(scale > 0 && uses.some(isText))
+  );
+}
 
 /** A type that keeps every digit of a field's numbers, quoted or not, as a statement writes it; undefined if there is none. */
 export function exactTypeOf({ kinds, digits, scale }: Scalars): string | undefined {
@@ -159,8 +171,8 @@ export class FieldTypes {
     if (kinds === KIND.list && shape.item !== undefined && !isJson)
       return [this.typeOf(shape.item, path, true)];
     const type = scalarTypeOf(shape, this.#table.declared(path.at(-1) ?? "")?.number);
-    const isOnlyCast = !isItem && hasRole("cast") && !hasRole("shown", "other");
-    if (type !== undefined && !(isOnlyCast && isPartlyQuoted(shape))) return type;
+    const isTyped = isPartlyQuoted(shape) ? !isItem && needsNumber(shape, ends) : true;
+    if (type !== undefined && isTyped) return type;
     for (const { use, keys } of this.#usesInside(name)) this.#noteInJson(use, shape, path, keys);
     const isMixed = !isItem && (kinds & ~NESTED) !== 0;
     if (isMixed && hasRole("shown", "other")) throw mixed(spelled, shape.examples, shape);

@@ -31,15 +31,6 @@ const KEPT = {
   interval: "interval",
 } as const;
 
-/** What `numeric` means for each type. Only text and decimals can have more digits than it keeps. */
-const NUMERIC_TYPES = {
-  double: "double",
-  hugeint: "hugeint",
-  boolean: "hugeint",
-  decimal: "decimal",
-  varchar: "decimal",
-} as const;
-
 const MACROS = [
   // Without a column of their name, these would give the word `duckdb`. With a parameter, they give an error.
   ...["user", "current_user", "session_user", "current_role"].map((name) => `"${name}"(x) as x`),
@@ -65,12 +56,9 @@ const MACROS = [
   `is_json(x) as typeof(x) = 'JSON'`,
   `as_decimal(x) as x::decimal(38, 18)`,
   `as_double(x) as x::double`,
-  String.raw`exceeds_numeric(x) as if(regexp_matches(x::varchar, '[eE]'),
-    abs(try_cast(x as double) - try_cast(x as decimal(38, 9))::double) > 1e-14 * abs(try_cast(x as double)),
-    regexp_matches(x::varchar, '\.\d{9}0*[1-9]'))`,
-  `as_numeric(x) as if(typeof(x) not in ('DOUBLE', 'FLOAT') and exceeds_numeric(x),
-    error(${stringOf(GUARDS.longNumeric.message())}), cast_to_type(x, numeric_type(x)))`,
-  `try_as_numeric(x) as as_numeric(if(try_cast(x as decimal(38, 9)) is null, null, x))`,
+  // The tolerance is the error of a double that was computed, such as 0.1 * 3.
+  `as_numeric(x, rounded) as if(abs(try_cast(x as double) - rounded::double) > 1e-14 * abs(try_cast(x as double)),
+    error(${stringOf(GUARDS.longNumeric.message())}), rounded)`,
   `as_time(x) as x::timestamptz`,
   `unquoted(x) as if(x::varchar ^@ '"', json_extract_string(x::varchar, '$'), x::varchar)`,
   `day_of(x) as cast_to_type(x, day_type(x))`,
@@ -113,7 +101,6 @@ export function defineFunctions(database: Database): void {
   database.define("exact_json", 2, exactJson);
   for (const [name, types] of Object.entries(CHOICES))
     database.declare(name, { ...KEPT, ...types });
-  database.declare("numeric_type", NUMERIC_TYPES);
 }
 
 /** Defines the macros that some SQL calls, since each takes a millisecond. */

@@ -124,6 +124,10 @@ export const isBareNumeric = (node: Node | undefined): boolean =>
   /^(?:decimal|numeric|dec)$/i.test(node.type_name ?? "") &&
   !node.children?.length;
 
+/** Whether a node is the type `varchar`, under any of its names. */
+export const isTextType = (node: Node | undefined): boolean =>
+  /^(?:(?:n?var|bp)?char|text|string)$/i.test(node?.type_name ?? "");
+
 /** Whether a source of rows is a `summarize`. */
 export const isSummary = (node: Node | undefined): boolean => node?.show_type === "SUMMARY";
 

@@ -4,6 +4,7 @@ import { READS_JSON } from "../roles.ts";
 import {
   argumentsOf,
   callOf,
+  castOf,
   constant,
   functionOf,
   isBareNumeric,
@@ -15,9 +16,14 @@ import {
 
 const DAYS_OR_MORE = /^(?:day|week|month|quarter|year)s?$/i;
 
+/** With many more, the error of a double would show: 1.005 would be 1.00499…, and round down. */
+const SPARE_PLACES = 8;
+const ROUNDED_PLACES_MAX = 20;
+
 /** Adapts a statement to our dialect. */
 export function adapt(statement: Node): void {
   walk(statement, (node) => {
+    widenRounded(node);
     keepDigits(node);
     addPercentile(node);
     interpolateAsDouble(node);
@@ -26,10 +32,27 @@ export function adapt(statement: Node): void {
   for (const item of statement.select_list ?? []) showDayAsDate(item);
 }
 
-/** DuckDB's `numeric` has three decimals, where PostgreSQL's keeps all: `0.0004::numeric` becomes `as_numeric(0.0004)`. */
+const isCastToNumeric = (node: Node | undefined): node is Node =>
+  node?.class === "CAST" && isBareNumeric(node.type_expr);
+
+/** A cast like that of a node, to a decimal of this size. */
+const decimalCastOf = (node: Node, digits: number, scale: number): Node => ({
+  ...castOf(node.child ?? {}, "DECIMAL", [digits, scale]),
+  try_cast: node.try_cast === true,
+});
+
+/** In PostgreSQL's idiom `round(avg(x)::numeric, 5)`, the cast gets enough decimals for the rounding. */
+function widenRounded(node: Node): void {
+  const [value, places] = argumentsOf(node);
+  if (!/^(?:round|trunc)$/.test(functionOf(node)) || !isCastToNumeric(value)) return;
+  const wanted = places === undefined ? 0 : Number(literalOf(places, "INTEGER"));
+  if (wanted <= ROUNDED_PLACES_MAX) replace(value, decimalCastOf(value, 38, wanted + SPARE_PLACES));
+}
+
+/** DuckDB's `numeric` is `decimal(18, 3)`, where PostgreSQL's keeps all digits. So the cast fails at a value that it would round. */
 function keepDigits(node: Node): void {
-  if (node.class !== "CAST" || !isBareNumeric(node.type_expr)) return;
-  replace(node, callOf(node.try_cast ? "try_as_numeric" : "as_numeric", node.child ?? {}));
+  if (isCastToNumeric(node))
+    replace(node, callOf("as_numeric", node.child ?? {}, decimalCastOf(node, 18, 3)));
 }
 
 /** `percentile(x, 95)` becomes `quantile_cont(x, 95 / 100)`. It keeps its `filter` and its window. */

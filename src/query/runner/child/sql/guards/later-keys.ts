@@ -1,11 +1,11 @@
 // Orders a later key of an `order by` as numbers, if all its strings are plain numbers. Such a key only breaks ties, and is mostly an id:
 //
-//   order by total desc, 1    becomes    order by total desc, try_cast(uid as decimal(38, 0)), uid::varchar
+//   order by total desc, 1    becomes    order by total desc, nullif(uid, '')::decimal(38, 0), uid::varchar
 //
 // The result still shows the strings. To learn which keys those are, a copy of the statement sorts by `{key_0: uid}` in their place.
 
 import type { Database } from "../duckdb.ts";
-import { callOf, castOf, contains, folded, literalOf, type Node, walk } from "../tree.ts";
+import { callOf, castOf, constant, contains, folded, literalOf, type Node, walk } from "../tree.ts";
 import { isMarked, markedPlan } from "./marks.ts";
 import type { Misleading } from "./misleading.ts";
 import { sortedFieldsIn } from "./plan.ts";
@@ -43,8 +43,12 @@ export function orderLaterKeys(
   for (const [i, { orders, order, expression }] of keys.entries()) {
     const scale = scales.get(`key_${i}`) ?? Infinity;
     if (scale === Infinity) continue;
-    const asNumber = castOf(expression, "DECIMAL", [DECIMAL_DIGITS_MAX, scale]);
-    const byNumber = { ...order, expression: { ...asNumber, try_cast: true } };
+    // A text that is only made of such strings, as by `uid || ' ms'`, fails at the cast.
+    const filled = callOf("nullif", expression, constant("STRING", ""));
+    const byNumber = {
+      ...order,
+      expression: castOf(filled, "DECIMAL", [DECIMAL_DIGITS_MAX, scale]),
+    };
     const byText = { ...order, expression: castOf(expression, "VARCHAR") };
     orders.splice(orders.indexOf(order), 1, byNumber, byText);
   }

@@ -17,6 +17,7 @@ import {
   constant,
   functionOf,
   isSummary,
+  isTextType,
   type Node,
   replace,
   stringOf,
@@ -43,7 +44,6 @@ const MARK = "posix";
 /** What these make of a text is another text, and no longer its number or time. */
 const MAKES_TEXT =
   /^(?:substr(?:ing)?|left|right|lpad|printf|format|regexp_extract|md5|sha\d+|json_(?:group_)?(?:array|object))$/;
-const TEXT_TYPE = /^(?:(?:n?var|bp)?char|text|string)$/i;
 
 /** The plan of a bound statement in which these suspects have the mark. Throws `Refused`. */
 export const markedPlan = (
@@ -96,7 +96,7 @@ function markedText(database: Database, statement: Node, suspects: readonly Susp
 
 /** With a list of names, `regexp_extract` makes a struct. */
 const isNewText = (node: Node): boolean =>
-  TEXT_TYPE.test(node.type_expr?.type_name ?? "") ||
+  isTextType(node.type_expr) ||
   (MAKES_TEXT.test(functionOf(node)) && functionOf(argumentsOf(node)[2]) !== "list_value");
 
 /** Rewrites what would lose a mark, or is slow to bind, into another expression of its type. */

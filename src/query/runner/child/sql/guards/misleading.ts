@@ -7,6 +7,8 @@ import { KIND, type Shape } from "../shape.ts";
 import { shapeOfText } from "../text-shape.ts";
 import type { Suspect } from "./marks.ts";
 
+const CLOCK = /^(?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d+)?)?$/;
+
 /** Such strings. */
 export interface Misleading extends Suspect {
   readonly isTime: boolean;
@@ -56,17 +58,19 @@ function findingOf(shape: Shape, spelled: string): Omit<Finding, "keys"> | undef
     isAligned &&
     numbers.every((text) => !/[-(]|\de[+\d]/i.test(text)) &&
     times.every((text) => /^\d{4}/.test(text));
-  const isTime = times.length >= numbers.length && times.length > 0;
+  const isClock = numbers.length > times.length && numbers.every((text) => CLOCK.test(text));
+  const isTime = isClock || (times.length >= numbers.length && times.length > 0);
   const exactType = exactTypeOf(shape);
   const isPlain = (shape.kinds & ~KIND.empty) === KIND.numeral && exactType !== undefined;
-  const [example] = isTime ? times : numbers;
-  const form = isTime ? timeFormOf(spelled) : numberFormOf(spelled, shape);
+  const [example] = isTime && !isClock ? times : numbers;
+  const timeForm = isClock ? `(${spelled})::time` : timeFormOf(spelled);
+  const form = isTime ? timeForm : numberFormOf(spelled, shape);
   return {
     isTime,
     shape: isInOrder ? shapeOfText(samples[0] ?? "") : undefined,
     plainScale: isPlain ? shape.scale : undefined,
     strings: `${spelled} has ${isTime ? "times" : "numbers"} in strings, such as "${example}"`,
-    advice: `Write ${form}, or (${spelled})::varchar for the order of texts`,
+    advice: `Write ${form}, or (${spelled})::varchar for the order of texts, which suits a code, or a bound that is the beginning of the strings`,
   };
 }
 

@@ -135,7 +135,7 @@ export const GUARDS = {
     example: "select sum(rate::numeric) from t",
     advised: "select sum(rate::decimal(38, 18)) from t",
     message: () =>
-      "A value has more than the nine decimals that numeric keeps: give the scale, as in decimal(38, 18)",
+      "A value has more than the three decimals that numeric keeps: give the scale, as in decimal(38, 18), or write double",
   },
   numberAsText: {
     example: "select max(json_extract_string(value, '$.id')) from t",

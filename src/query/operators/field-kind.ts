@@ -2,14 +2,14 @@
 
 import { isNumber, numberInText, type Value } from "./compare.ts";
 
-/** What the values of one field have been so far. */
+/** What the values of one field have been so far. An empty string says nothing, as in SQL. */
 export class FieldKind {
   #hasNumbers = false;
   #hasNumerals = false;
   #hasWords = false;
 
   take(value: Value | undefined): void {
-    if (this.#hasWords || value === undefined) return;
+    if (this.#hasWords || value === undefined || value === "") return;
     if (typeof value !== "string") this.#hasNumbers ||= isNumber(value);
     else if (numberInText(value) === undefined) this.#hasWords = true;
     else this.#hasNumerals = true;

@@ -74,7 +74,7 @@ export class Ranking<Item extends Ranked> {
     return (this.#readings.find(({ numeric }) => numeric === wanted) as Reading<Item>).top.drain();
   }
 
-  /** The key has had no string yet, so both readings agree on the kept items. */
+  /** The key has had no string but empty ones yet, so both readings agree on the kept items. */
   #open(bit: number): void {
     if (this.#readings.length >= 2 ** OPEN_KEYS_MAX) return;
     this.#readings = this.#readings.flatMap((reading) => {

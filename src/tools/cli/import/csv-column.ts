@@ -65,7 +65,7 @@ function looseNumberOf(text: string): string | undefined {
 }
 
 function isAscendingPair(cell: string): boolean {
-  const [, first, second] = /^([1-9]\d*),([1-9]\d*)$/.exec(cell) ?? [];
+  const [, first, second] = /^([1-9]),([1-9])$/.exec(cell) ?? [];
   return Number(first) < Number(second);
 }
 
@@ -98,8 +98,11 @@ export class Column {
   /** The first value with each currency sign. */
   readonly #currencies = new Map<string, Example>();
   #hasClearFraction = false;
-  /** Whether each comma may stand in a list of ascending ids, like `3,10`. */
-  #mayBeLists = true;
+  /** What tells fractions from lists of ids: a minus, and how many digits follow the commas. */
+  #hasSign = false;
+  readonly #places = new Set<number>();
+  /** Whether all values are like `3,7`, as pairs of small ids are. */
+  #hasOnlyPairs = true;
   #hasOnlyBooleans = true;
   /** Undefined: the column is text. */
   #decimal: Decimal | undefined;
@@ -148,10 +151,23 @@ export class Column {
     if (isPoint || isComma || NUMBER_LIKE.test(cell)) this.#numberLike += 1;
     else this.#seeWord(cell, line);
     if (!(isPoint || isComma)) this.#neither ??= { cell, line };
-    if (isComma && !isPoint) this.#mayBeLists &&= isAscendingPair(cell);
+    if (isComma) this.#seePlaces(cell);
     if (isPoint === isComma || this.#hasClearFraction) return;
     if (AMBIGUOUS.test(bare(cell))) this.#ambiguous ??= { cell, line };
     else this.#hasClearFraction = true;
+  }
+
+  #seePlaces(cell: string): void {
+    const at = cell.indexOf(",");
+    this.#hasSign ||= at >= 0 && cell.startsWith("-");
+    this.#hasOnlyPairs &&= isAscendingPair(cell);
+    if (this.#places.size < 2) this.#places.add(at < 0 ? 0 : cell.length - at - 1);
+  }
+
+  /** Whether nothing proves that its commas make fractions. */
+  get #mayBeLists(): boolean {
+    const isConstant = this.#filled > 1 && this.#places.size === 1 && !this.#hasOnlyPairs;
+    return !(this.#hasSign || isConstant);
   }
 
   #seeWord(cell: string, line: number): void {

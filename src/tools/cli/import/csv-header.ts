@@ -122,9 +122,12 @@ function isBelowTitles(sample: readonly Cells[], at: number, isOverNumbers: bool
   const width = widthOf(header);
   const above = sample.slice(0, at);
   const isApart = header.line > (above.at(-1)?.line ?? 0) + 1;
+  const isSupported = isOverNumbers || namesYears(header, sample.slice(at + 1));
   const isTitle = (row: Cells): boolean => {
-    // Above two columns of text, `name,` may be a header that names only one.
-    if (isLone(row)) return isOverNumbers || width > 2 || row.cells.length === 1;
+    // pandas leaves the first name of a header empty.
+    if (!(isSupported && isFilled(row.cells[0] ?? ""))) return false;
+    // Above two columns, `name,` may be a header that names only one.
+    if (isLone(row)) return width > 2 || row.cells.length === 1 || isApart;
     if (!isOverNumbers) return false;
     // A single comment as wide as the table may be a header like `# of seats,room`.
     if (COMMENT.test(row.cells[0] ?? "") && header.line > 2) return true;

@@ -216,12 +216,12 @@ function keyOf({ cells, line }: Cells, at: number, nulls: Nulls): string | undef
 }
 
 /**
- * What the separator says about decimal signs. Semicolons are the separators of countries with decimal commas. Between
- * commas, quotes are how a spreadsheet saves them. Elsewhere a comma may as well make a list. A column with such commas casts doubt on the others, and proves nothing.
+ * What the separator says about decimal signs. Semicolons are the separators of countries with decimal commas. Elsewhere
+ * a comma may as well make a list. A column with such commas casts doubt on the others, and proves nothing.
  */
 function decimalSigns({ separator }: Dialect, hasCommas: boolean): Parameters<Column["settle"]>[0] {
   if (separator === ";") return { usual: [], mayHaveLists: false };
-  return { usual: hasCommas ? [] : ["point"], mayHaveLists: separator !== "," };
+  return { usual: hasCommas ? [] : ["point"], mayHaveLists: true };
 }
 
 function indexOf(names: readonly string[], option: string, name: string): number {

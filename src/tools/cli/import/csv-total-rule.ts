@@ -2,16 +2,17 @@
 //
 // Below `pen,10`, `book,20` and `lamp,35`:
 //
-//   Total,65          is a total, and its label says so
-//   ,65               is a total without a label, since it lacks what all the others have
-//   cup,65            is a row: one short number is often a sum by chance
-//   Total Recall,113  is a row, as is any row without a sum
-//   Total Recall,65   may be either
+//   Total,65             is a total: it has a label, a sum of at least two rows, and no text of its own
+//   ,65                  may be one, since it lacks what all the others have
+//   Total Recall,65      may be one, and so may any other sum beside a label
+//   cup,65               is a row: one short number is often a sum by chance
+//   Total Recall,113     is a row, as is any row without a sum
 
-import { type Figures, type Fit, isNear, type Match, type Place, type Sums } from "./csv-sums.ts";
+import { isFilled } from "./csv-cells.ts";
+import { type Figures, isNear, type Match, type Place, type Sums } from "./csv-sums.ts";
 
-/** A `doubtful` row has the sums of others, but no label that says so. */
-export type Verdict = "total" | "doubtful" | "row";
+/** A `doubtful` row may be a total. A `suspect` one is a row, unless the table gives another sign. */
+export type Verdict = "total" | "doubtful" | "suspect" | "row";
 
 /** A cell with a word for a total, and what the cell has besides, like `North` in `North Total`. */
 export interface Label {
@@ -27,6 +28,10 @@ const LONE_PARTS_MIN = 5;
 const LONE_DIGITS_MIN = 4;
 /** Sums of only two rows need so many digits together. */
 const PAIR_DIGITS_MIN = 6;
+/** The sums of a row without any text need so many digits together. */
+const BARE_DIGITS_MIN = 3;
+/** A date with dots, which reads as an amount with thousands too. */
+const DOTTED_DATE = /^\s*\d+\.\d\d?\.\d+\s*$/;
 
 /** The label of a row, if it has one. It never makes a total by itself. */
 export function labelOf({ cells, numbers }: Figures): Label | undefined {
@@ -47,40 +52,55 @@ export function verdictOn(
   const isNamed =
     label !== undefined &&
     (label.rest === "" || (run.last?.cells.some((cell) => cell.trim() === label.rest) ?? false));
-  const all = run.fit(row, place, isNamed);
-  // Rows that are numbered 1, 2, 3 are no sum.
-  const matches = all.matches.filter((one) => !(one.at === 0 && one.value === 3 && isStep(one)));
-  const fit = { ...all, matches };
-  if (fit.rows === 0 || matches.length === 0) return "row";
-  const sums = matches.filter(({ value, parts }) => value !== 0 && parts > 1);
-  if (isNamed) return fit.misses === 0 || sums.some((one) => !isStep(one)) ? "total" : "row";
+  const { matches, misses, gaps } = run.fit(row, place, isNamed);
+  const sums = matches.filter((one) => one.value !== 0 && one.parts > 1 && !isRowNumber(one));
   if (sums.length === 0) return "row";
-  if (lacksText(row, label, fit, sums) || isBeyondChance(sums, fit.misses))
-    return label === undefined ? "doubtful" : "total";
-  return label !== undefined && fit.misses === 0 ? "doubtful" : "row";
+  const own = ownCells(row, label, sums);
+  if (label !== undefined && isNamed) {
+    if (own.length === 0) return "total";
+    // `Total,EUR,65` and `North,Total,65` below the rows of `North` have a text, but it names no new row.
+    if (isLeading(row, label) || own.every((at) => row.cells[at] === run.last?.cells[at]))
+      return "doubtful";
+  }
+  if (isBeyondChance(sums, misses)) return "doubtful";
+  const isLong = sums.some(({ parts }) => parts > 2);
+  const lacksText = own.length === 0 && gaps.length > 0;
+  if (label !== undefined && isNamed) return isLong ? "suspect" : "row";
+  if (label !== undefined) return misses === 0 || lacksText ? "doubtful" : "row";
+  const isBare = lacksText && (misses === 0 ? isLong || gaps[0] === 0 : isLong && gaps[0] === 0);
+  if (!isBare) return "row";
+  return digitsIn(sums) >= BARE_DIGITS_MIN ? "doubtful" : "suspect";
 }
 
-/** Whether a sum continues a series like 10, 20, 30. */
-const isStep = ({ parts, share }: Match): boolean => parts === 2 && isNear(share, 2 / 3);
+/** Whether a label is just the word for a total, and the first thing in its row. */
+export const isLeading = ({ cells }: Figures, { at, rest }: Label): boolean =>
+  rest === "" && cells.findIndex(isFilled) === at;
 
-/** Whether a row has nothing but its sums and its label, where the others say what they are. */
-function lacksText(
+/** Rows that are numbered 1, 2, 3 are no sum. */
+const isRowNumber = ({ at, value, parts, share }: Match): boolean =>
+  at === 0 && value === 3 && parts === 2 && isNear(share, 2 / 3);
+
+/** The places of the cells that say which row this is: texts, dates, and numbers before its label that are no sums. */
+function ownCells(
   { cells, numbers }: Figures,
   label: Label | undefined,
-  { gaps, misses }: Fit,
   sums: readonly Match[],
-): boolean {
-  const isText = (cell: string, at: number): boolean =>
-    at !== label?.at && Number.isNaN(numbers[at]) && /[\p{L}\d]/u.test(cell);
-  if (gaps.length === 0 || cells.some(isText)) return false;
-  const isLong = sums.some(({ parts }) => parts > 2);
-  return misses === 0 ? isLong || gaps[0] === 0 || label !== undefined : isLong && gaps[0] === 0;
+): number[] {
+  return [...cells.keys()].filter((at) => {
+    const cell = cells[at] ?? "";
+    if (at === label?.at || sums.some((one) => one.at === at)) return false;
+    if (Number.isNaN(numbers[at])) return /[\p{L}\d]/u.test(cell);
+    return at < (label?.at ?? 0) || DOTTED_DATE.test(cell);
+  });
 }
 
 const digitsOf = ({ value }: Match): number =>
   Number(value.toPrecision(12))
     .toExponential()
     .replaceAll(/e.*|\D/g, "").length;
+
+const digitsIn = (sums: readonly Match[]): number =>
+  sums.reduce((sum, one) => sum + digitsOf(one), 0);
 
 /** Whether the numbers alone show a total. */
 function isBeyondChance(sums: readonly Match[], misses: number): boolean {
@@ -91,7 +111,7 @@ function isBeyondChance(sums: readonly Match[], misses: number): boolean {
   if (distinct.some((one) => one.parts >= LONE_PARTS_MIN && digitsOf(one) >= LONE_DIGITS_MIN))
     return true;
   if (distinct.length < 2 || distinct.length <= misses) return false;
-  const digits = distinct.reduce((sum, one) => sum + digitsOf(one), 0);
+  const digits = digitsIn(distinct);
   const long = distinct.filter(({ parts }) => parts > 2);
   return digits >= PAIR_DIGITS_MIN || (long.length > 1 && digits > distinct.length);
 }

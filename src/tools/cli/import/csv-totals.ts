@@ -15,7 +15,7 @@ import { BadInput, shown } from "./bad-input.ts";
 import type { Cells } from "./csv-cells.ts";
 import type { Decimal } from "./csv-column.ts";
 import { amountIn, type Figures, Sums } from "./csv-sums.ts";
-import { type Label, labelOf, type Verdict, verdictOn } from "./csv-total-rule.ts";
+import { isLeading, type Label, labelOf, type Verdict, verdictOn } from "./csv-total-rule.ts";
 import type { Listener } from "./source.ts";
 
 /** The levels of subtotals, with the whole table. */
@@ -23,6 +23,7 @@ const LEVELS_MAX = 5;
 /** So many rows with a label wait for the end, and so many with a column's largest number or first empty cell. */
 const WAITING_MAX = 32;
 const FOOTNOTES_MAX = 10;
+const NOTE = /^\s*[*©]|:\s|\s\S+\.$/;
 
 /** A row with a label that is not the sum of rows above it. */
 interface Labelled {
@@ -30,7 +31,7 @@ interface Labelled {
   readonly label: Label;
 }
 
-/** Returns a test for the lines that are left out. Throws `BadInput` for a total without a label. */
+/** Returns a test for the lines that are left out. Throws `BadInput` for a row that may be a total. */
 export async function findTotals(
   data: AsyncIterable<readonly Cells[]>,
   decimal: Decimal,
@@ -42,6 +43,15 @@ export async function findTotals(
       search.take({ cells, line, numbers: cells.map((cell) => amountIn(cell, decimal)) });
   return search.end(note);
 }
+
+/** A short sum may be chance among some rows, but hardly among all others, or twice in a row. */
+const strictly = (verdict: Verdict): Verdict => (verdict === "suspect" ? "doubtful" : verdict);
+
+const doubtOf = (line: number, reason: string): BadInput =>
+  new BadInput(
+    `may be a total, since ${reason}: if it is one, delete it; --keep-total stores it as a row`,
+    line,
+  );
 
 /** A label with other words, like `Total Recall`, is more often a name. */
 const placeOf = ({ rest }: Label): "aside" | "likely" => (rest === "" ? "aside" : "likely");
@@ -62,17 +72,25 @@ class Search {
   #firstLine = Number.POSITIVE_INFINITY;
   /** How many more of the rows that are just called "Total" are no sums than are. */
   #namesakes = 0;
+  /** The rows since the last suspect one without a label. */
+  #sinceSuspect: Sums | undefined;
+  /** The line of the last row with figures, if it begins with just the word for a total. */
+  #closing: number | undefined;
 
   take(row: Figures): void {
     const label = labelOf(row);
     if (label !== undefined) this.#endHeading(label.rest !== "");
     if (label?.rest === "") this.#namesakes += 1;
+    if (row.cells.some((cell, at) => at > 0 && /\d/.test(cell)))
+      this.#closing = label && isLeading(row, label) ? row.line : undefined;
     if (this.#endsRun(row, label)) {
       this.#footnotes = [];
       return;
     }
     const isText = row.numbers.every(Number.isNaN) && row.cells.slice(1).join("") === "";
-    if (isText && this.#footnotes && this.#footnotes.length < FOOTNOTES_MAX)
+    // `carl,` may be a row without numbers, and `Source: shop,` is none.
+    const isNote = row.cells.length === 1 || NOTE.test(row.cells[0] ?? "");
+    if (isText && isNote && this.#footnotes && this.#footnotes.length < FOOTNOTES_MAX)
       this.#footnotes.push(row.line);
     else this.#footnotes = undefined;
     if (label === undefined) this.#add(row);
@@ -89,18 +107,24 @@ class Search {
     const whole = this.#runs.at(-1) as Sums;
     const namesakes = this.#waiting.filter(
       ({ row, label }) =>
-        !this.#settle(row, label, verdictOn(row, label, whole, placeOf(label))) &&
+        !this.#settle(row, label, strictly(verdictOn(row, label, whole, placeOf(label)))) &&
         label.rest === "",
     );
     for (const row of [this.#first, ...this.#largest.values(), ...this.#firstEmpty.values()])
-      if (row) this.#settle(row, undefined, verdictOn(row, undefined, whole, "added"));
+      if (row) this.#settle(row, undefined, strictly(verdictOn(row, undefined, whole, "added")));
+    // If most rows with the word are no sums, it is a value of its column, as in a table of rates, and a few are sums by chance.
+    const keepsAll = this.#count === 0 || this.#namesakes > 0;
+    const unconfirmed = namesakes.find(({ row, label }) => !keepsAll && isLeading(row, label));
+    if (unconfirmed !== undefined)
+      throw doubtOf(unconfirmed.row.line, "it is labelled like the totals of other rows");
+    if (this.#closing !== undefined && (keepsAll || !this.#isMarked(this.#closing)))
+      throw doubtOf(this.#closing, "it is the last row and has that label");
     const [namesake] = namesakes;
     if (namesake !== undefined)
       note(
-        `Line ${namesake.row.line} has ${shown(namesake.row.cells[namesake.label.at] ?? "")}, but not the sums of other rows, and is stored as a row`,
+        `Line ${namesake.row.line} has ${shown(namesake.row.cells[namesake.label.at] ?? "")}, but is not clearly a total, and is stored as a row`,
       );
-    // The word is then a value of its column, as in a table of rates, and a few of its rows are sums by chance.
-    if (this.#count === 0 || this.#namesakes > 0) return () => false;
+    if (keepsAll) return () => false;
     note(
       this.#count === 1
         ? `Line ${this.#firstLine} is a total, and is left out; --keep-total stores it`
@@ -110,11 +134,17 @@ class Search {
     if (footnotes.length > 0)
       note(`The text below the total is left out too, from line ${footnotes[0]} on`);
     for (const line of footnotes) this.#mark(line);
-    const bits = this.#bits;
-    return (line) => ((bits[Math.floor(line / 8)] ?? 0) & (1 << (line % 8))) !== 0;
+    return (line) => this.#isMarked(line);
   }
 
   #add(row: Figures): void {
+    const since = this.#sinceSuspect;
+    if (since?.mayFit(row))
+      this.#settle(row, undefined, strictly(verdictOn(row, undefined, since, "outside")));
+    const [run] = this.#runs;
+    if (run?.mayFit(row) && verdictOn(row, undefined, run, "outside") === "suspect")
+      this.#sinceSuspect = new Sums();
+    else since?.add(row);
     for (const run of this.#runs) run.add(row);
     this.#heading?.below.add(row);
     this.#first ??= row;
@@ -162,17 +192,17 @@ class Search {
 
   /** Acts on a verdict, and returns whether the row is left out. */
   #settle({ line }: Figures, label: Label | undefined, verdict: Verdict): boolean {
-    if (verdict === "doubtful")
-      throw new BadInput(
-        "may be a total, since its numbers are the sums of other rows: if it is one, delete it or label it Total; --keep-total stores it as a row",
-        line,
-      );
-    if (verdict === "row") return false;
+    if (verdict === "doubtful") throw doubtOf(line, "its numbers are the sums of other rows");
+    if (verdict !== "total") return false;
     this.#count += 1;
     this.#firstLine = Math.min(this.#firstLine, line);
     if (label?.rest === "") this.#namesakes -= 2;
     this.#mark(line);
     return true;
+  }
+
+  #isMarked(line: number): boolean {
+    return ((this.#bits[Math.floor(line / 8)] ?? 0) & (1 << (line % 8))) !== 0;
   }
 
   #mark(line: number): void {

@@ -34,9 +34,7 @@ test.each<[string, string | Uint8Array, string]>([
   ["decimal commas between tabs", withCommas("\t"), "decimal commas"],
   ["a total", CSV + TOTAL, "Line 6 is a total"],
   ["a label in the second cell", `${CSV},Total:,49.94\n`, "Line 6 is a total"],
-  ["a longer label", `${CSV}Total sales,,49.94\n`, "Line 6 is a total"],
   ["a total of rounded parts", `${CSV}Total,,49.95\n`, "Line 6 is a total"],
-  ["a total beside a count", `${CSV}4,Total,49.94\n`, "Line 6 is a total"],
   ["a total with a decimal comma", `${withCommas(";")}Summe;;49,94\n`, "Line 6 is a total"],
   ["a total above footnotes", `${CSV}${TOTAL},,\nSource: shop,,\nNo tax\n`, "from line 8 on"],
   ["a total in the first row", HEADER + TOTAL + UPPER + LOWER, "Line 2 is a total"],
@@ -82,6 +80,16 @@ test.each<[string, number]>([
   ["land,a,b\nPeru,3,41\nAll,12,70\nChad,5,20\nFiji,4,9\n", 3],
   ["land,people\nA,1200\nB,310\nC,77\nD,4100\nE,52\nWorld,5739\n", 7],
   ["film,rating\nAlien,3\nHeat,4\nTotal Recall,7\n", 4],
+  [`${CSV},Total sales,49.94\n`, 6],
+  [`${CSV}4,Total,49.94\n`, 6],
+  ["a,b\nx,1.2\ny,1.3\nz,1.4\nTotal,4.0\n", 5],
+  ["a,b\nx,20%\ny,80%\nTotal,100%\n", 4],
+  ["a,b\nx,30 USD\ny,35 USD\nTotal,65 USD\nSource: shop,\n", 4],
+  ["a,b\nx,1:30\ny,3:00\nTotal,4:30\n", 4],
+  ["a,b\nx,5\ny,3\n,8\nz,20\nw,1\n,21\n", 7],
+  ["a,b\nx,5\ny,3\nSubtotal,8\nz,20\nSubtotal,20\nTotal,28\n", 6],
+  ["a,b,c\nNorth,x,5\nNorth,y,3\nNorth,Total,8\nSouth,x,1\n", 4],
+  ["payee,date,amount\nBP,01.01.2024,20\nEsso,02.01.2024,30\nTotal,08.01.2024,50\nBP,,7\n", 4],
 ])("%j is refused for the sums in line %d, until --keep-total decides", async (file, line) => {
   expect(await refusalOf(file)).toMatch(new RegExp(`Line ${line} may be a total.*--keep-total`));
   expect((await preview(file, "--keep-total")).count).toBe(file.split("\n").length - 2);
@@ -91,7 +99,16 @@ test.each([
   "film,year\nAlien,1979\nHeat,1995\nTotal Recall,1990\n",
   "id,name\n1,a\n2,b\n3,\n",
   "id,firm\n1,Shell\n2,BP\n3,Total\n",
-  "firm,year,sales\nShell,2020,5\nTotal,2020,7\n",
+  "firm,year,sales\nTotal,2020,7\nShell,2020,5\n",
+  "date,payee,amount\n2024-01-01,Shell,50\n2024-01-08,Total,50\n",
+  "date,payee,amount\n2024-01-01,Shell,20\n2024-01-02,Esso,30\n2024-01-08,Total,50\n",
+  "payee,date,amount\nShell,01.01.2024,50\nTotal,08.01.2024,50\nEsso,09.01.2024,7\n",
+  "id,payee,amount\n7,Shell,20\n8,Esso,30\n9,Total,50\n10,Aral,4\n",
+  "name,agg,window\nlatency,avg,60\nrequests,sum,60\nerrors,max,300\n",
+  "name,agg,errors\nlatency,avg,0\nmem,max,0\nrequests,sum,0\n",
+  "fn,calls\navg,3\nsum,3\nmin,7\n",
+  "name,id\nann,1\nbob,2\n,3\ndan,4\n",
+  "country,users\nDE,5\nFR,3\n,8\nUS,20\n",
   "id,name,amount\n1,a,10\n2,b,20\n3,c,30\n",
   "name,a,b\nx,0,0\ny,0,0\n,0,0\n",
   "name,a,b\nx,1234.5,77\nx,1234.5,77\n",
@@ -104,6 +121,42 @@ test.each([
   "# x,y\n1,2\n3,4\n",
 ])("all rows of %j are stored", async (file) => {
   expect((await preview(file)).count).toBe(file.split("\n").length - 2);
+});
+
+test("rows without numbers below a total are no footnotes", async () => {
+  expect((await preview("name,amount\na,10\nb,25\nTotal,35\ncarl,\ndora,\n")).count).toBe(4);
+});
+
+test("a total of two rows is left out, also beside an average", async () => {
+  expect((await preview("item,qty,price\npen,10,1.5\nbook,20,7\nTotal,30,4.25\n")).count).toBe(2);
+});
+
+test.each([
+  [["1,10", "1,1", "3,70", "3,7"]],
+  [["10,20", "30,5"]],
+  [["1,2", "3,7"]],
+  [["1,10", "3,70", "4"]],
+])("%j may be lists, and is refused until --text decides", async (cells) => {
+  const file = `k,v\n${cells.map((cell) => `a,"${cell}"\n`).join("")}`;
+
+  expect(await refusalOf(file)).toContain("a fraction or a list");
+  expect((await preview(file, "--text", "v")).rows.map(({ v }) => v)).toEqual(cells);
+});
+
+test("a sign or a constant number of decimals proves a fraction", async () => {
+  expect((await preview('a,b\n"12,50","-2,56"\n"7,99",3\n')).rows).toEqual([
+    { a: 12.5, b: -2.56 },
+    { a: 7.99, b: 3 },
+  ]);
+});
+
+test.each([
+  ",status\nann,pending\nbob,5\ncy,7\n",
+  "name,\nann,absent\nbob,12\ncy,14\n",
+  "name,,\nann,x,y\nbob,z,w\ncy,q,r\n",
+  "Staff list\nann,admin,berlin\nbob,user,paris\ncy,guest,rome\n",
+])("the second row of %j is not taken for the header", async (file) => {
+  expect(await refusalOf(file)).toContain("--header-line 1");
 });
 
 test("years name columns, unless the rows below have years too", async () => {

@@ -76,7 +76,7 @@ export class QueueLedger {
   /** Every lease of a queue message that the log has granted, as `queue partition.offset.attempt.tag`. */
   readonly #leases = new Set<string>();
   /** Dead letters in the current log entry whose original messages the entry has not settled yet. */
-  readonly #copies = new Set<string>();
+  readonly #copies = new Map<string, LedgerQueue>();
   readonly #letters: Letter[] = [];
   /** How often redrives have held a record again or appended a copy, and how many records were found in a key's backlog. */
   readonly counts = { held: 0, copied: 0, gathered: 0, discarded: 0, cutShort: 0 };
@@ -392,7 +392,7 @@ export class QueueLedger {
       ({ topic, group }) =>
         topic.isAlive && topic.name === of.get("origin_topic") && group === of.get("origin_group"),
     );
-    if (queue !== undefined) this.#copies.add(origin);
+    if (queue !== undefined) this.#copies.set(origin, queue);
     const view = viewOf(value);
     this.discards.died();
     this.#letters.push({
@@ -407,7 +407,9 @@ export class QueueLedger {
   /** Checks at the end of a log entry that each dead letter in it comes with the settlement of its original message. */
   entryEnds(index: number): void {
     this.verbs.entryEnds(index);
-    const [copy] = this.#copies;
+    // A topic can be deleted in the same entry, between a letter and its settlement.
+    const [copy] = this.#copies.entries().find(([, { topic }]) => topic.isAlive) ?? [];
+    this.#copies.clear();
     claim(copy === undefined, `Entry ${index} copies message ${copy}, and does not give it up`);
   }
 }

@@ -23,8 +23,6 @@ import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { causeOf, comparedOf } from "../../../base/model/failure-cause.ts";
-import { headerTexts, type PackedRecord } from "../../../base/model/packed-headers.ts";
 import {
   newJob,
   type QueueSettings,
@@ -41,12 +39,12 @@ import {
   type Topic,
 } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
-import type { PartitionOffset } from "../groups/group-changes.ts";
 import { GroupCommits } from "../groups/group-commits.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { TOO_MANY } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { Companion } from "./dead-letters.ts";
+import { type LetterFilter, matches } from "./letter-filter.ts";
 import { type Origin, originOf } from "./letter-headers.ts";
 import { firstLetterOf, isMarked, ownerOf } from "./letter-owners.ts";
 import type { QueueChanges } from "./queue-changes.ts";
@@ -64,23 +62,6 @@ const MARKS: QueueSettings = {
   isOrderedByKey: false,
   deadLetter: "",
 };
-
-/** Which letters of a dead-letter topic a redrive sends back. What is left out matches all. */
-export interface LetterFilter {
-  /** The topic and the queue in which the job died. */
-  readonly topic?: string | undefined;
-  readonly group?: string | undefined;
-  readonly key?: Uint8Array | undefined;
-  /** The place of the letter in the dead-letter topic. */
-  readonly partition?: number | undefined;
-  readonly offset?: number | undefined;
-  /** Makes `offset` the first of a range of letters. */
-  readonly lastOffset?: number | undefined;
-  readonly header?: { readonly name: string; readonly value: string } | undefined;
-  readonly cause?: string | undefined;
-  /** One letter. Unlike with `offset`, the redrive reads those before it, and frees the marks that it passes. */
-  readonly letter?: PartitionOffset | undefined;
-}
 
 /** A request to give dead letters back to their queues (a redrive). */
 export interface RedriveRequest {
@@ -422,23 +403,3 @@ const tooManyMarks = ({ name }: Topic): Refusal =>
     "limit_exceeded",
     `The work queues cannot note more letters of ${name} that are taken out of turn. Redrive or discard its oldest letters first, also those without a queue`,
   );
-
-function matches(
-  { topic, group, key, letter: wanted, header, cause }: LetterFilter = {},
-  place: PartitionOffset,
-  letter: PackedRecord,
-  origin: Origin | undefined,
-): boolean {
-  const hasKey =
-    key === undefined || (letter.key !== undefined && Buffer.compare(key, letter.key) === 0);
-  const isOfQueue =
-    (topic === undefined || topic === origin?.topic) &&
-    (group === undefined || group === origin?.group);
-  const isAtPlace =
-    wanted === undefined ||
-    (wanted.partition === place.partition && wanted.offset === place.offset);
-  const textOf = (name: string) => headerTexts(letter.headers, [name])[0];
-  const hasHeader = header === undefined || comparedOf(textOf(header.name)) === header.value;
-  const hasCause = cause === undefined || causeOf(textOf("reason")) === cause;
-  return hasKey && isOfQueue && isAtPlace && hasHeader && hasCause;
-}

@@ -1,7 +1,7 @@
 // A redrive whose node loses the lead and regains it, while another leader sends the same letters back.
 
 import { expect, spyOn, test } from "bun:test";
-import type { LetterFilter } from "../../../../src/engine/broker/queues/redrive.ts";
+import type { LetterFilter } from "../../../../src/engine/broker/queues/letter-filter.ts";
 import { decodePeer } from "../../../../src/engine/replica/peers/peer-codec.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import { QUEUE } from "../../../support/sim/jobs.ts";

@@ -4,8 +4,8 @@ import { expect, test } from "bun:test";
 import { encodeText } from "../../../../src/base/lib/codecs/bytes.ts";
 import { headerListOf, plainOf, textHeader } from "../../../../src/base/model/header-list.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
+import type { LetterFilter } from "../../../../src/engine/broker/queues/letter-filter.ts";
 import { readRecord } from "../../../../src/engine/broker/queues/record-range.ts";
-import type { LetterFilter } from "../../../../src/engine/broker/queues/redrive.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;

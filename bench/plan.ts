@@ -32,6 +32,11 @@ export const missingPeers = (): string[] =>
     return advice === undefined ? [] : [`${peer.name} (${advice})`];
   });
 
+const missingRivals = (): string[] => [
+  ...programs("cc")(),
+  ...(process.env["DS_BIN"] ? [] : ["Durable Streams (DS_BIN)"]),
+];
+
 /** What this machine lacks to show a node a memory limit. */
 export const missingNamespace = (): string[] =>
   Bun.which("unshare") !== null && Bun.spawnSync(["unshare", "--mount", "true"]).success
@@ -48,6 +53,7 @@ const PLAN: readonly Benchmark[] = [
   entry("kafka", missingForKafka, "bench/kafka/run.ts"),
   entry("kafka-disk", missingForKafka, "bench/kafka/disk.ts"),
   entry("peers", missingPeers, "bench/peers/run.ts --rounds 3 --seconds 2"),
+  entry("rivals", missingRivals, "bench/rivals/run.ts --only a64,c-json,d,e --warm 4"),
   entry("tail", programs(), "bench/tail.ts"),
   entry("floor", programs(), "bench/floor.ts"),
   entry("ceiling", programs(), "bench/ceiling.ts"),

@@ -4,10 +4,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { bucket } from "./bucket.ts";
-import { headline, scenario } from "./headline.ts";
+import { headline } from "./headline.ts";
 import { KAFKA_PARTS } from "./kafka.ts";
 import { SHORT_PARTS } from "./parts.ts";
 import { type Peers, peers, peersChart } from "./peers.ts";
+import { rivals } from "./rivals.ts";
 import { sizing } from "./sizing.ts";
 import { counted, NOT_MEASURED, type Part, type Results, savedResults } from "./summary.ts";
 
@@ -23,7 +24,7 @@ const MEASURED: Readonly<Record<string, Part>> = {
   ...KAFKA_PARTS,
   peers,
   bucket,
-  scenario,
+  rivals,
   headline,
   sizing,
 };

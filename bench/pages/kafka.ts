@@ -90,7 +90,7 @@ export function kafkaRows(rows: readonly KafkaRow[]): Rows {
 }
 
 /** Counts the figures that Ayder loses, as a clause. */
-export function losses(rows: readonly KafkaRow[]): string {
+function losses(rows: readonly KafkaRow[]): string {
   const lost = (name: KafkaName): number =>
     rows.filter((row) => verdictBeside(row, name) === "loss").length;
   const synced = rows.filter((row) => hasRun(row, "kafka-fsync")).length;

@@ -1,10 +1,13 @@
 // Ayder beside the other logs that speak HTTP: Durable Streams (DS_BIN) and Ursula (URSULA_BIN). Exits with 1 if a system fails,
 // or does not store what it has acknowledged. It builds the sources unless --binary is given. Needs `cc`.
+// A run with a rival and without a failure saves its figures for the pages.
 // Usage: bun bench/rivals/run.ts [--only a64,c,d] [--rounds 3] [--seconds 3] [--warm 3] [--scale 1] [--discard] [--binary FILE]
 
 import { parseArgs } from "node:util";
 import { buildBinary, positive, refuse, shown } from "../load/command-line.ts";
-import { median, printTable } from "../load/report.ts";
+import { circumstances, keepResult, median, printTable } from "../load/report.ts";
+import { benchDirectory } from "../load/servers.ts";
+import type { RivalRow } from "../pages/rivals.ts";
 import { LOADS, type Load, type Settings, type Turn, takeTurn } from "./loads.ts";
 import { ayder, installedRivals, type System } from "./systems.ts";
 
@@ -72,6 +75,18 @@ function rowOf(name: string, turns: readonly Turn[], own: readonly Turn[] | unde
   return [name, ...cells, range, median(turns.map((turn) => turn.generatorCores)).toFixed(2)];
 }
 
+/** Each figure of a load, with the range of its rounds. */
+const savedRowsOf = (load: string, turns: ReadonlyMap<System, readonly Turn[]>): RivalRow[] =>
+  Object.entries(FIGURES).map(([unit, figureOf]) => {
+    const systems = [...turns].map(([{ name }, all]) => {
+      const each = all.map(figureOf);
+      return [name, { value: median(each), lowest: Math.min(...each), highest: Math.max(...each) }];
+    });
+    return { load, unit, systems: Object.fromEntries(systems) };
+  });
+
+const about = await circumstances(benchDirectory);
+const rows: RivalRow[] = [];
 const own = ayder(values.binary ?? (await buildBinary()));
 const systems = [own, ...installedRivals()];
 console.log(
@@ -81,9 +96,12 @@ for (const name of names) {
   const load = LOADS[name]!;
   const able = systems.filter(({ isReplicated }) => isReplicated || load.nodes === 1);
   const turns = await compare(able, name, load);
+  rows.push(...savedRowsOf(name, turns));
   console.log(`\n${name}: ${load.title}`);
   printTable(
     ["", ...Object.keys(FIGURES), "lowest–highest rate", "generator's cores"],
     [...turns].map(([system, all]) => rowOf(system.name, all, turns.get(own))),
   );
 }
+if (systems.length > 1 && !process.exitCode)
+  console.log(`saved to ${await keepResult("rivals", { ...about, settings: values, rows })}`);

@@ -77,6 +77,7 @@ export const TINY_RUNS = {
     [`rivals/run.ts ${BRIEF} --warm 0.1 --scale 0.05 --binary ${BINARY}`, programs("cc")],
   ],
   clients: [
+    [`sql.ts --rounds 1 --records 2000 --binaries ${BINARY}`, programs()],
     [`catch-up.ts --rounds 1 --records 2000 --binary ${BINARY}`, programs("node", "git")],
     [`client.ts ${BRIEF}`, missingRedis],
     ["workers.ts --rounds 1 --jobs 50 --concurrency 4 --prefetch 0", missingRedis],

@@ -64,13 +64,10 @@ test("a difference within the range of the rounds is a tie, in the full table an
   expect(page).toContain("loses 1 of 3 figures to Kafka, and 1 to Kafka with fsync");
   expect(page).toContain("| p99 ms | 3,000 | 4,000 | 2,000 | 0.75 win | 1.50 loss |");
   expect(renderPage(marked("headline", ""), results)).toContain(
-    [
-      "| Kafka client writes 1 KB, records/s | 1,950 | Kafka: 4,000 | loss |",
-      "| Kafka client writes 1 KB, records/s | 1,950 | Kafka with fsync: 2,000 | tie |",
-    ].join("\n"),
+    "| a Kafka client writes 1 KB, records/s | 1,950 | Kafka: 4,000 (**loss**); Kafka with fsync: 2,000 (**tie**) |",
   );
   expect(renderPage(marked("headline", ""), results)).toContain(
-    "tasks/s | 900 | BullMQ: 800 | win |",
+    "tasks/s | 900 | BullMQ: 800 (**win**) |",
   );
 });
 

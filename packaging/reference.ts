@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { temporaryDirectory } from "../test/support/disk/real-disk.ts";
 import { startNode } from "../test/support/process/node.ts";
 import { errors, exitStatuses } from "./reference/errors.ts";
+import { fields } from "./reference/fields.ts";
 import { LIMITS } from "./reference/limits.ts";
 import { commands, kafkaRequests, routes, settings } from "./reference/lists.ts";
 import { metrics } from "./reference/metrics.ts";
@@ -20,9 +21,11 @@ async function generateParts(): Promise<Map<string, string>> {
   using _ = { [Symbol.dispose]: clean };
   await using node = await startNode({ dataDir: path, program: FROM_SOURCE });
   const get = async (route: string): Promise<string> => (await fetch(node.url + route)).text();
+  const openApi = await get("/openapi.json");
   return new Map(
     Object.entries({
-      routes: routes(await get("/openapi.json")),
+      routes: routes(openApi),
+      fields: fields(openApi),
       metrics: metrics(await get("/metrics_all")),
       errors: errors(),
       "exit statuses": exitStatuses(),

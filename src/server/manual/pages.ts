@@ -37,6 +37,7 @@ import commandLine from "../../../docs/reference/command-line.md" with { type: "
 import configuration from "../../../docs/reference/configuration.md" with { type: "text" };
 import errors from "../../../docs/reference/errors.md" with { type: "text" };
 import exitStatuses from "../../../docs/reference/exit-statuses.md" with { type: "text" };
+import fields from "../../../docs/reference/fields.md" with { type: "text" };
 import glossary from "../../../docs/reference/glossary.md" with { type: "text" };
 import http from "../../../docs/reference/http.md" with { type: "text" };
 import kafkaRequests from "../../../docs/reference/kafka-requests.md" with { type: "text" };
@@ -104,6 +105,7 @@ export const MANUAL: readonly Page[] = [
   entry("operating/prove", "Crash test", prove),
   { ...entry("operating/upgrading", "Upgrading", upgrading), file: "UPGRADING.md" },
   entry("reference/http", "HTTP", http),
+  entry("reference/fields", "Parameters and fields", fields),
   entry("reference/errors", "Errors", errors),
   entry("reference/limits", "Limits", limits),
   entry("reference/configuration", "Configuration", configuration),

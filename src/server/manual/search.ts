@@ -18,9 +18,13 @@ interface Section extends Omit<Finding, "excerpt"> {
 }
 
 const FINDINGS_MAX = 20;
+/** The section that lists a name of the API comes after at most so many others. */
+const BEFORE_FIELD_MAX = 4;
 const EXCERPT_WORDS = 30;
 /** It names every subject, and answers few questions. */
 const HISTORY = "/docs/operating/upgrading#0";
+/** It has nearly every word of the API. A page that explains a name should come before this list. */
+const FIELDS = "/docs/reference/fields";
 
 // Headings have a table of their own, because BM25 would rate them by the length of the text below them.
 const SCHEMA = `
@@ -38,12 +42,14 @@ const RANKING = `
   )
   select id from hits cross join sections on sections.rowid = id
   group by id
-  order by sum(score) * count(distinct key) * iif(link like '${HISTORY}%', 0.5, 1)
+  order by sum(score) * count(distinct key) * iif(link like '${HISTORY}%' or link like '${FIELDS}%', 0.5, 1)
   limit ${FINDINGS_MAX}`;
 
 const FINDING = `
   select link, page, heading, snippet(sections, 3, '', '', ' … ', ${EXCERPT_WORDS}) as excerpt
   from sections(:any) where rowid = cast(:id as integer)`;
+
+const START_OF_FIELDS = `select rowid as start from sections where link = '${FIELDS}'`;
 
 /** Built at the first search. It takes a few megabytes. */
 let index: DatabaseSync | undefined;
@@ -65,9 +71,26 @@ export function search(query: string): readonly Finding[] {
   const terms = termsOf(query);
   if (terms.length === 0) return [];
   const found = rank(terms, phraseOf(query));
-  if (found.length > 0) return found;
+  if (found.length > 0) return withField(found, query.trim());
   vocabulary ??= vocabularyOf(MANUAL.map(({ markdown }) => plain(markdown)).join(" "));
   return rank(completionsOf(query, vocabulary), phraseOf(query));
+}
+
+/** A field like `to` or `memory` is also a common word, so the ranking alone would bury the route that has it. */
+function withField(found: readonly Finding[], name: string): readonly Finding[] {
+  const first = found.slice(0, BEFORE_FIELD_MAX);
+  if (!/^[\w-]+$/.test(name) || first.some(({ link }) => link.startsWith(FIELDS))) return found;
+  const asCode = new RegExp(`[\`.]${name}\``);
+  const page = MANUAL.find(({ path }) => `/docs/${path}` === FIELDS);
+  const at = page?.markdown.split(/^## /m).findIndex((part) => asCode.test(part)) ?? -1;
+  if (at === -1) return found;
+
+  index ??= buildIndex();
+  const { start } = index.prepare(START_OF_FIELDS).get() as { start: number };
+  const id = start + at;
+  const listed = index.prepare(FINDING).all({ any: `"${name}"`, id }) as unknown as Finding[];
+  const rest = found.slice(BEFORE_FIELD_MAX).filter(({ link }) => link !== listed[0]?.link);
+  return [...first, ...listed, ...rest].slice(0, FINDINGS_MAX);
 }
 
 function rank(terms: readonly string[], phrase: string): readonly Finding[] {

@@ -164,6 +164,7 @@ await store("fees", [
 test.each([
   ["round(avg(rate)::decimal, 5)", 0.000_35],
   ["round(max(tiny)::numeric, 12)", 3e-12],
+  ["round(1234::numeric, -9)", 0],
   ["round((2.01 / 2)::numeric, 2)", 1.01],
   ["round((23 / 40 * 100)::numeric)", 58],
   ["(0.1 / 1 * 3)::numeric = 0.3", true],
@@ -178,6 +179,8 @@ test.each([
 
 test.each([
   "fee::numeric",
+  "'1714568400.123004'::numeric",
+  "trunc(0.999999999::numeric)",
   "tiny::decimal",
   "try_cast(fee as numeric)",
   "(value->'rate')::numeric",

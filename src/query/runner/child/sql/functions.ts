@@ -56,9 +56,11 @@ const MACROS = [
   `is_json(x) as typeof(x) = 'JSON'`,
   `as_decimal(x) as x::decimal(38, 18)`,
   `as_double(x) as x::double`,
-  // The tolerance is the error of a double that was computed, such as 0.1 * 3.
-  `as_numeric(x, rounded) as if(abs(try_cast(x as double) - rounded::double) > 1e-14 * abs(try_cast(x as double)),
-    error(${stringOf(GUARDS.longNumeric.message())}), rounded)`,
+  // A double that was computed, such as 0.1 * 3, has an error that is no digit of its own.
+  String.raw`has_more_decimals(x, rounded) as if(typeof(x) in ('DOUBLE', 'FLOAT') or regexp_matches(x::varchar, '[eE]'),
+    abs(try_cast(x as double) - rounded::double) > 1e-14 * abs(try_cast(x as double)),
+    rounded is not null and regexp_matches(x::varchar, '\.\d{3}0*[1-9]'))`,
+  `as_numeric(x, rounded) as if(has_more_decimals(x, rounded), error(${stringOf(GUARDS.longNumeric.message())}), rounded)`,
   `as_time(x) as x::timestamptz`,
   `unquoted(x) as if(x::varchar ^@ '"', json_extract_string(x::varchar, '$'), x::varchar)`,
   `day_of(x) as cast_to_type(x, day_type(x))`,

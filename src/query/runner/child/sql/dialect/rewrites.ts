@@ -44,9 +44,10 @@ const decimalCastOf = (node: Node, digits: number, scale: number): Node => ({
 /** In PostgreSQL's idiom `round(avg(x)::numeric, 5)`, the cast gets enough decimals for the rounding. */
 function widenRounded(node: Node): void {
   const [value, places] = argumentsOf(node);
-  if (!/^(?:round|trunc)$/.test(functionOf(node)) || !isCastToNumeric(value)) return;
+  if (functionOf(node) !== "round" || !isCastToNumeric(value)) return;
   const wanted = places === undefined ? 0 : Number(literalOf(places, "INTEGER"));
-  if (wanted <= ROUNDED_PLACES_MAX) replace(value, decimalCastOf(value, 38, wanted + SPARE_PLACES));
+  if (wanted <= ROUNDED_PLACES_MAX)
+    replace(value, decimalCastOf(value, 38, Math.max(0, wanted) + SPARE_PLACES));
 }
 
 /** DuckDB's `numeric` is `decimal(18, 3)`, where PostgreSQL's keeps all digits. So the cast fails at a value that it would round. */

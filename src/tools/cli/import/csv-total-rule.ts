@@ -53,11 +53,18 @@ export function verdictOn(
     label !== undefined &&
     (label.rest === "" || (run.last?.cells.some((cell) => cell.trim() === label.rest) ?? false));
   const { matches, misses, gaps } = run.fit(row, place, isNamed);
-  const sums = matches.filter((one) => one.value !== 0 && one.parts > 1 && !isRowNumber(one));
+  // `North Total` below the rows of `North` is no accident, even if there is only one.
+  const namesGroup = isNamed && label.rest !== "";
+  const sums = matches.filter(
+    (one) => namesGroup || (one.value !== 0 && one.parts > 1 && !isRowNumber(one)),
+  );
   if (sums.length === 0) return "row";
   const own = ownCells(row, label, sums);
   if (label !== undefined && isNamed) {
-    if (own.length === 0) return "total";
+    // One column can be a sum by chance, while the others say that it is not.
+    if (own.length === 0 && (misses === 0 || namesGroup || isBeyondChance(sums, misses)))
+      return "total";
+    if (own.length === 0) return "suspect";
     // `Total,EUR,65` and `North,Total,65` below the rows of `North` have a text, but it names no new row.
     if (isLeading(row, label) || own.every((at) => row.cells[at] === run.last?.cells[at]))
       return "doubtful";

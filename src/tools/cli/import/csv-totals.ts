@@ -23,7 +23,8 @@ const LEVELS_MAX = 5;
 /** So many rows with a label wait for the end, and so many with a column's largest number or first empty cell. */
 const WAITING_MAX = 32;
 const FOOTNOTES_MAX = 10;
-const NOTE = /^\s*[*©]|:\s|\s\S+\.$/;
+/** A sign, a colon or a sentence of four words. `Acme Inc.` is a name. */
+const NOTE = /^\s*[*©]|:\s|(?:\s\S+){3}\.$/;
 
 /** A row with a label that is not the sum of rows above it. */
 interface Labelled {

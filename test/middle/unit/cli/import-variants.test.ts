@@ -83,6 +83,7 @@ test.each<[string, number]>([
   [`${CSV},Total sales,49.94\n`, 6],
   [`${CSV}4,Total,49.94\n`, 6],
   ["a,b\nx,1.2\ny,1.3\nz,1.4\nTotal,4.0\n", 5],
+  ["item,qty,price\npen,10,1.5\nbook,20,7\nTotal,30,4.25\n", 4],
   ["a,b\nx,20%\ny,80%\nTotal,100%\n", 4],
   ["a,b\nx,30 USD\ny,35 USD\nTotal,65 USD\nSource: shop,\n", 4],
   ["a,b\nx,1:30\ny,3:00\nTotal,4:30\n", 4],
@@ -99,6 +100,7 @@ test.each([
   "film,year\nAlien,1979\nHeat,1995\nTotal Recall,1990\n",
   "id,name\n1,a\n2,b\n3,\n",
   "id,firm\n1,Shell\n2,BP\n3,Total\n",
+  "firm,rank,sales\nShell,1,386\nExxon,2,413\nTotal,3,263\nBP,4,248\n",
   "firm,year,sales\nTotal,2020,7\nShell,2020,5\n",
   "date,payee,amount\n2024-01-01,Shell,50\n2024-01-08,Total,50\n",
   "date,payee,amount\n2024-01-01,Shell,20\n2024-01-02,Esso,30\n2024-01-08,Total,50\n",
@@ -127,8 +129,15 @@ test("rows without numbers below a total are no footnotes", async () => {
   expect((await preview("name,amount\na,10\nb,25\nTotal,35\ncarl,\ndora,\n")).count).toBe(4);
 });
 
-test("a total of two rows is left out, also beside an average", async () => {
-  expect((await preview("item,qty,price\npen,10,1.5\nbook,20,7\nTotal,30,4.25\n")).count).toBe(2);
+test("the subtotal of a group with one row is left out like the others", async () => {
+  const east = "East,120.50\nEast,251.25\nEast Total,371.75\n";
+  const west = "West,310.40\nWest,95.15\nWest Total,405.55\n";
+  const file = `region,amount\n${east}North,77.10\nNorth Total,77.10\n${west}Grand Total,854.40\n`;
+  expect((await preview(file)).count).toBe(5);
+});
+
+test("a name with a full stop below a total is no footnote", async () => {
+  expect((await preview("item,amount\na,10\nb,20\nc,35\nTotal,65\nAcme Inc.,\n")).count).toBe(4);
 });
 
 test.each([

@@ -1,73 +1,40 @@
-// An equi-join of two inputs within a window of time.
+// Runs an equi-join of two inputs: decides which side is read next, when the held records are swept, and when a request is done.
 //
-// The join reads records into its two sides, and now and then sweeps them. A sweep closes each left record whose partners
-// have all been read: it returns the record's rows. Then it lets go of the right records that no left one can match any
-// more. A windowed join reads both sides in step, and so holds only its window. Any other join must hold the right side.
+// It alternates between two steps:
 //
-// A page is the same run, suspended when enough records are closed. All pages over the records that existed at the first
-// one are a round. A windowed inner join can go on with further rounds, which leave out the pairs of two old records.
-// Retention may delete the old records that such a join keeps, as in a quiet time. That is a loss only once a new record
-// arrives whose time is near enough to match one of them.
+// 1. It reads records into the two sides, which hold them (`join-side.ts`).
+// 2. It sweeps them: that returns the rows that are certain, and lets go of the records that are done (`join-sweep.ts`).
+//
+// What is certain follows from the *floor* of each side: the oldest time that a record still to be read can have. A windowed join
+// reads both sides in step, so its floors rise and it holds only its window. With left records at 100 and 130 ms, and right ones
+// at 105 and 150 ms, all by append time:
+//
+//   read        left floor   right floor
+//   left 100    130          105
+//   right 105   130          150           with a window of 10 ms, a sweep could now return the pair (100, 105)
+//   left 130    ∞            150
+//   right 150   ∞            ∞
+//
+// Without a window, a side's floor is -∞ until the side has ended, so the join must hold the right side.
+//
+// A join with a cursor is the same run, suspended when its page is full. `join-page.ts` explains pages and rounds.
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { equals, type Fields, keyText, type Mark, type Value } from "./compare.ts";
-import { KeyIndex } from "./join-bucket.ts";
+import { type JoinPage, PageEnd, type SavedJoin } from "./join-page.ts";
 import type { JoinPlan, SideName } from "./join-plan.ts";
-import {
-  type Expired,
-  type JoinInput,
-  type Member,
-  NO_TIME,
-  type SavedSide,
-  Side,
-} from "./join-side.ts";
-import { limitExceeded, type StreamLimits } from "./limits.ts";
+import { type JoinInput, NO_TIME, Side } from "./join-side.ts";
+import { type JoinOutput, Sweep } from "./join-sweep.ts";
+import type { StreamLimits } from "./limits.ts";
 import { warningsOfShares } from "./omissions.ts";
-import type { Place } from "./record-set.ts";
 
-/** One row of the result of a join. */
-export interface JoinRow {
-  readonly [field: string]: Value;
-  readonly key: string;
-  readonly left_ts_ms: number | null;
-  readonly right_ts_ms: number | null;
-  readonly left: Fields | null;
-  readonly right: Fields | null;
-}
-
-/** Receives the rows of a join. */
-export interface JoinOutput {
-  /** Whether a page should end. */
-  readonly isFull: boolean;
-  row(row: JoinRow): void;
-  /** Called when a windowed join has let go of records. */
-  swept?(): void;
-}
-
-/** A join between two pages. */
-export interface SavedJoin extends Readonly<Record<SideName, SavedSide>> {
-  readonly clockMs: number;
-  /** The left record among whose rows the page has ended, and for each partition its last partner that was returned. */
-  readonly cut: (Place & { readonly lasts: Readonly<Record<number, Place>> }) | null;
-}
-
-/** What a join with a cursor needs besides its plan. */
-export interface JoinPage {
-  /** Undefined for the first page. */
-  readonly saved: SavedJoin | undefined;
-  /** For each side, the most records whose rows the page returns. */
-  readonly limits: Readonly<Record<SideName, number>>;
-  /** Whether no record can be appended to one topic with an older time than the other topic has. */
-  readonly sharesClock: boolean;
-  /** For each side, the kept records that have expired since the round before. Undefined: the join accepts any loss. */
-  readonly expired?: Readonly<Record<SideName, readonly Expired[]>> | undefined;
-}
-
-/** The numbers of records at which a join changes its ways. Tests make them small. */
+/** The thresholds of a join, in records. Tests make them small. */
 export const JOIN_SIZES = {
-  /** A side that is so far ahead in time waits for the other, whenever that was appended. A smaller join is swept only once. */
+  /**
+   * A side with so many records ahead of the other's time waits for the other, whatever their append times. A windowed join
+   * without a cursor also reads so many before its first sweep, so a small one is swept only once.
+   */
   lead: 20_000,
-  /** The fewest records between two sweeps. */
+  /** The fewest records between two sweeps, unless the page has less room. */
   sweep: 2048,
   /** Beyond so many held records, a side's rows are returned when they are known, and not in order. */
   ordered: 50_000,
@@ -81,26 +48,14 @@ export const JOIN_SIZES = {
 export class JoinRun {
   readonly left: Side;
   readonly right: Side;
-  rows = 0;
-  /** Number of joined rows that were not returned because of `max_rows`. */
-  rowsLeftOut = 0;
-  outerLeft = 0;
-  outerRight = 0;
   readonly #plan: JoinPlan;
-  readonly #limits: StreamLimits;
   readonly #output: JoinOutput;
   readonly #page: JoinPage | undefined;
   readonly #sizes: typeof JOIN_SIZES;
-  /** For each side, how many more records may have rows on this page. */
-  readonly #room: Record<SideName, number>;
-  #index: KeyIndex<Member> | undefined;
-  #cut: SavedJoin["cut"];
+  readonly #end: PageEnd;
+  readonly #sweep: Sweep;
   /** The newest append time that either input has shown. */
   #clockMs: number;
-  /** The pairs that were compared and gave no row. */
-  #misses = 0;
-  /** The least distance of equal keys outside the window; 0 once any are inside. */
-  #missMs = Infinity;
 
   constructor(
     plan: JoinPlan,
@@ -122,19 +77,49 @@ export class JoinRun {
     this.left.other = this.right;
     this.right.other = this.left;
     this.#plan = plan;
-    this.#limits = limits;
     this.#output = output;
     this.#page = page;
     this.#sizes = sizes;
-    this.#room = { left: Infinity, right: Infinity, ...page?.limits };
-    this.#cut = page?.saved?.cut ?? null;
     this.#clockMs = page?.saved?.clockMs ?? NO_TIME;
+    this.#end = new PageEnd(page, output, plan.spec.max_rows);
+    this.#sweep = new Sweep({
+      spec: plan.spec,
+      left: this.left,
+      right: this.right,
+      output,
+      end: this.#end,
+      pairsMax: limits.pairsMax,
+      orderedMax: sizes.ordered,
+      floorMs: (side) => this.#floorMs(side),
+      futureFloorMs: (side) => this.#futureFloorMs(side),
+    });
+  }
+
+  /** Number of rows that were returned. */
+  get rows(): number {
+    return this.#sweep.rows;
+  }
+
+  /** Number of joined rows that were not returned because of `max_rows`. */
+  get rowsLeftOut(): number {
+    return this.#sweep.rowsLeftOut;
+  }
+
+  /** Number of rows of a left record without a partner. */
+  get outerLeft(): number {
+    return this.#sweep.outerLeft;
+  }
+
+  /** Number of rows of a right record without a partner. */
+  get outerRight(): number {
+    return this.#sweep.outerRight;
   }
 
   /** Whether the join has returned all rows of its inputs. */
   get isComplete(): boolean {
     const { left, right } = this;
     if (!left.hasEnded || left.held.length > 0) return false;
+    // Only the partners of left records were held, so an outer join still owes the right records without one.
     return right.wanted ? !right.plan.isOuter : right.hasEnded && right.held.length === 0;
   }
 
@@ -151,10 +136,11 @@ export class JoinRun {
       const shares = warningsOfShares(side, side.matched, records);
       return [...missing.warnings(records), ...warnings, ...times.warnings, ...shares];
     });
-    const ms = Math.abs(this.#missMs);
+    const { missMs } = this.#sweep;
+    const ms = Math.abs(missMs);
     if (ms > 0 && ms < Infinity)
       all.push(
-        `Keys match only outside the window of ${this.#plan.spec.size_ms} ms: the nearest right record is ${ms} ms ${this.#missMs > 0 ? "after" : "before"} its left one`,
+        `Keys match only outside the window of ${this.#plan.spec.size_ms} ms: the nearest right record is ${ms} ms ${missMs > 0 ? "after" : "before"} its left one`,
       );
     return all;
   }
@@ -171,6 +157,7 @@ export class JoinRun {
     const { left, right } = this;
     const { isWindowed } = this.#plan;
     const { lead, sweep, pageReads } = this.#sizes;
+    // A page first reads again what the page before has held.
     while (left.isReloading) left.read();
     if (isWindowed) while (right.isReloading) right.read();
     else this.#readFirst();
@@ -179,14 +166,14 @@ export class JoinRun {
       for (let side = this.#next(); side !== undefined && reads-- > 0; side = this.#next())
         side.read();
       const refusal =
-        left.refusal ?? right.refusal ?? lossOf(left) ?? lossOf(right) ?? this.#sweep();
+        left.refusal ?? right.refusal ?? lossOf(left) ?? lossOf(right) ?? this.#sweep.run();
       if (refusal !== undefined) return refusal;
-      if (this.#next() === undefined || this.#isPageOver) return undefined;
+      if (this.#next() === undefined || this.#end.isReached(this.rows)) return undefined;
       if (isWindowed) this.#output.swept?.();
       if (isPage && isWindowed && left.scanned + right.scanned >= pageReads) return undefined;
       // A sweep visits all records of the window, so it waits for a quarter as many new ones.
       const held = isWindowed ? left.held.length + right.held.length : 0;
-      reads = Math.max(Math.min(sweep, this.#room.left), held >> 2);
+      reads = Math.max(Math.min(sweep, this.#end.room.left), held >> 2);
     }
   }
 
@@ -195,30 +182,23 @@ export class JoinRun {
     const { isComplete } = this;
     const saveSide = (side: Side) =>
       side.save(isComplete ? side.nextReachedMs(this.#sharedClockMs) : undefined);
-    const [left, right] = [saveSide(this.left), saveSide(this.right)];
+    const left = saveSide(this.left);
+    const right = saveSide(this.right);
     return {
       from: { left: left.from, right: right.from },
-      saved: { left: left.saved, right: right.saved, clockMs: this.#clockMs, cut: this.#cut },
+      saved: { left: left.saved, right: right.saved, clockMs: this.#clockMs, cut: this.#end.cut },
     };
   }
 
+  /** An append time before which neither topic can get a record any more; `NO_TIME` if they have separate clocks. */
   get #sharedClockMs(): number {
     return this.#page?.sharesClock ? this.#clockMs : NO_TIME;
-  }
-
-  get #isReplyFull(): boolean {
-    if (this.#page === undefined) return false;
-    return this.#output.isFull || this.rows >= (this.#plan.spec.max_rows ?? Infinity);
-  }
-
-  get #isPageOver(): boolean {
-    return this.#isReplyFull || this.#room.left === 0 || this.#room.right === 0;
   }
 
   /** Without a window: takes a batch of left records. If no others follow in this request, it needs only their partners. */
   #readFirst(): void {
     const { left, right } = this;
-    const batch = Math.min(this.#sizes.batch, this.#room.left);
+    const batch = Math.min(this.#sizes.batch, this.#end.room.left);
     while (left.held.length < batch && !left.hasEnded) left.read();
     if (left.held.length === 0) return;
     if (this.#page !== undefined || (left.hasEnded && !right.plan.isOuter))
@@ -230,7 +210,8 @@ export class JoinRun {
   #next(): Side | undefined {
     const { left, right } = this;
     if (right.wanted !== undefined) return undefined;
-    const [leftMs, rightMs] = [left.nextMs, right.nextMs];
+    const leftMs = left.nextMs;
+    const rightMs = right.nextMs;
     if (leftMs !== Infinity && leftMs > this.#clockMs) this.#clockMs = leftMs;
     if (rightMs !== Infinity && rightMs > this.#clockMs) this.#clockMs = rightMs;
     if (rightMs === Infinity) return leftMs === Infinity ? undefined : left;
@@ -238,6 +219,7 @@ export class JoinRun {
     return this.#mustWait(right) || leftMs <= rightMs ? left : right;
   }
 
+  /** Whether a side is too far ahead. Once the other has reached the oldest of its leading records, the count begins anew. */
   #mustWait({ progress, other }: Side): boolean {
     if (progress.lead < this.#sizes.lead) return false;
     if (other.progress.newestMs < progress.leadMs) return true;
@@ -249,7 +231,9 @@ export class JoinRun {
   #floorMs(side: Side): number {
     if (!this.#plan.isWindowed) return side.hasEnded ? Infinity : -Infinity;
     if (!this.isLive || !side.hasEnded || side.other.hasEnded) return side.floorMs;
-    // While the next round's floor still rises, records wait for it. So the cursor keeps only those that are above it at last.
+    // This side has ended for this round, so its floor would be infinite, and the other side's records would be closed at once.
+    // But a closed record stays in the cursor if the next round can match it, and the floor of that round may still rise as the
+    // other side is read. While it does, it serves as the floor: records are closed later, and the cursor keeps fewer.
     const futureMs = this.#futureFloorMs(side);
     const rises = side.plan.isOrdered
       ? side.other.plan.isOrdered && futureMs === this.#clockMs
@@ -261,163 +245,9 @@ export class JoinRun {
   #futureFloorMs(side: Side): number {
     return this.isLive ? side.futureFloorMs(this.#sharedClockMs) : Infinity;
   }
-
-  #sweep(): Refusal | undefined {
-    // Otherwise the left records could fill every page, and the right ones would pile up.
-    if (this.#page !== undefined) this.#closeRight();
-    this.#closeLeft();
-    const { pairsMax } = this.#limits;
-    if (this.#misses > pairsMax) return limitExceeded("pairs", pairsMax);
-    this.#closeRight();
-    return undefined;
-  }
-
-  /** Whether a side's records are closed only in their order. */
-  #keepsOrder({ held }: Side): boolean {
-    return this.#page === undefined && held.length <= this.#sizes.ordered;
-  }
-
-  #closeLeft(): void {
-    const { left, right } = this;
-    const { size_ms: sizeMs, dedupe } = this.#plan.spec;
-    const [floorMs, futureMs] = [this.#floorMs(right), this.#futureFloorMs(right)];
-    const keepsOrder = this.#keepsOrder(left);
-    if (this.#index?.isOf(right.held) === false) this.#index = undefined;
-    // With `one_to_one` the earlier of two records with one key chooses first.
-    const waiting = new Set<Mark | undefined>();
-    // Compaction can remove the record.
-    if (this.#cut !== null && !left.held.some((member) => this.#isCut(member))) this.#cut = null;
-    let isStopped = false;
-    left.held = left.held.filter((member) => {
-      isStopped ||= this.#room.left === 0 || this.#isReplyFull;
-      if (isStopped || (this.#cut !== null && !this.#isCut(member))) return true;
-      const lastMs = member.timeMs + sizeMs;
-      if (lastMs >= floorMs || (waiting.size > 0 && waiting.has(member.mark))) {
-        isStopped = keepsOrder;
-        if (dedupe === "one_to_one") waiting.add(member.mark);
-        return true;
-      }
-      const { rows } = this;
-      isStopped = !this.#returnRows(member);
-      if (isStopped) return true;
-      if (!member.isOld || this.rows > rows) this.#room.left -= 1;
-      left.close(member, lastMs >= futureMs);
-      return false;
-    });
-  }
-
-  #isCut({ partition, offset, item }: Member): boolean {
-    return (
-      this.#cut?.offset === offset && this.#cut.partition === partition && this.#cut.item === item
-    );
-  }
-
-  /** Returns the rows of a left record whose partners have all been read; false if it has to stop before their end. */
-  #returnRows(left: Member): boolean {
-    const { size_ms: sizeMs, left_first: isLeftFirst } = this.#plan.spec;
-    this.#index ??= new KeyIndex(this.right.held);
-    const bucket = this.#index.of(left.mark);
-    const [fromMs, toMs] = [left.timeMs - (isLeftFirst ? 0 : sizeMs), left.timeMs + sizeMs];
-    if (this.#missMs !== 0)
-      for (const right of bucket?.around(fromMs, toMs) ?? []) this.#noteMiss(left, right);
-    const partners = bucket?.within(fromMs, toMs) ?? [];
-    const lasts = this.#cut?.lasts;
-    if (lasts !== undefined) this.left.match(left);
-    for (const right of partners) {
-      if (this.left.isUsedUp(left)) break;
-      if (lasts !== undefined && !isAfter(right, lasts[right.partition])) continue;
-      if (this.#misses > this.#limits.pairsMax) return false;
-      if (!this.#doMatch(left, right)) {
-        this.#misses += 1;
-        continue;
-      }
-      if (this.#isReplyFull) {
-        const passed = partners
-          .slice(0, partners.indexOf(right))
-          .filter((one) => isAfter(one, lasts?.[one.partition]));
-        const newer = Object.fromEntries(passed.map((one) => [one.partition, placeOf(one)]));
-        this.#cut = { ...placeOf(left), lasts: { ...lasts, ...newer } };
-        return false;
-      }
-      this.left.match(left);
-      this.right.match(right);
-      this.#return(left, right);
-    }
-    this.#cut = null;
-    if (left.isMatched || !this.left.plan.isOuter) return true;
-    this.outerLeft += 1;
-    this.#return(left, undefined);
-    return true;
-  }
-
-  #closeRight(): void {
-    const { left, right } = this;
-    const { isOuter } = right.plan;
-    const isLast = left.hasEnded && left.held.length === 0;
-    if (right.wanted !== undefined || (isOuter && !isLast && this.#keepsOrder(right))) return;
-    // The times that open and unread left records can have.
-    let fromMs = this.#floorMs(left);
-    if (fromMs === -Infinity) return;
-    let toMs = fromMs === Infinity ? -Infinity : Infinity;
-    for (const { timeMs } of left.held) {
-      fromMs = Math.min(fromMs, timeMs);
-      toMs = Math.max(toMs, timeMs);
-    }
-    const { size_ms: sizeMs, left_first: isLeftFirst } = this.#plan.spec;
-    const futureMs = this.#futureFloorMs(left);
-    right.held = right.held.filter((member) => {
-      const lastMs = member.timeMs + (isLeftFirst ? 0 : sizeMs);
-      if (lastMs >= fromMs && member.timeMs - sizeMs <= toMs) return true;
-      if (isOuter && !member.isMatched) {
-        if (this.#room.right === 0 || this.#isReplyFull) return true;
-        this.#room.right -= 1;
-        this.outerRight += 1;
-        this.#return(undefined, member);
-      }
-      right.close(member, lastMs >= futureMs);
-      return false;
-    });
-  }
-
-  #noteMiss(left: Member, right: Member | undefined): void {
-    if (right === undefined || !haveEqualKeys(left, right)) return;
-    const distanceMs = right.timeMs - left.timeMs;
-    if (Math.abs(distanceMs) < Math.abs(this.#missMs)) this.#missMs = distanceMs;
-  }
-
-  /** Whether two records within the window make a pair. */
-  #doMatch(left: Member, right: Member): boolean {
-    const { dedupe, keeps_ties: keepsTies } = this.#plan.spec;
-    if (!haveEqualKeys(left, right)) return false;
-    this.#missMs = 0;
-    if (left.isOld && right.isOld) return false;
-    // With `dedupe: "once"`, a join keeps only one of the pairs (a, b) and (b, a). Any consistent order of the records can decide which.
-    const order = left.offset - right.offset || left.partition - right.partition;
-    if (dedupe === "once" && (order > 0 || (order === 0 && !keepsTies))) return false;
-    return !this.right.isUsedUp(right);
-  }
-
-  #return(left: Member | undefined, right: Member | undefined): void {
-    const { max_rows: rowsMax = Infinity, missing_as: missingAs } = this.#plan.spec;
-    if (this.rows >= rowsMax) {
-      this.rowsLeftOut += 1;
-      this.#misses += Number(left !== undefined && right !== undefined);
-      return;
-    }
-    this.rows += 1;
-    const none = missingAs === "empty" ? {} : null;
-    const { keys } = (left ?? right) as Member;
-    this.#output.row({
-      key: keys.length === 1 ? keyText(keys[0] as Value) : keys.map(keyText).join("|"),
-      left_ts_ms: left?.timeMs ?? null,
-      right_ts_ms: right?.timeMs ?? null,
-      left: left === undefined ? none : left.shown,
-      right: right === undefined ? none : right.shown,
-    });
-  }
 }
 
-/** Only the node knows how far the loss reaches, so it completes this refusal. */
+/** The refusal for a side whose expired records a new one could have matched. The node adds where the loss ends. */
 const lossOf = ({ missed, plan }: Side): Refusal | undefined =>
   missed &&
   refuse("offset_out_of_range", undefined, {
@@ -425,11 +255,3 @@ const lossOf = ({ missed, plan }: Side): Refusal | undefined =>
     partition: missed.partition,
     lost_from: missed.offset,
   });
-
-const placeOf = ({ partition, offset, item }: Place): Place => ({ partition, offset, item });
-
-const isAfter = ({ offset, item }: Place, other: Place | undefined): boolean =>
-  other === undefined || (offset - other.offset || item - other.item) > 0;
-
-const haveEqualKeys = (left: Member, right: Member): boolean =>
-  left.keys.every((key, i) => equals(key, right.keys[i] as Value));

@@ -11,7 +11,8 @@ export { DECLARED_MAX, type DeclaredField, type Decoder, declare } from "./decod
 export type { Decoders } from "./decode/make.ts";
 export type { RegistryDecoder } from "./decode/registry.ts";
 export type { RegistrySchemas } from "./decode/registry-schemas.ts";
-export { type JoinPage, JoinRun, type SavedJoin } from "./join.ts";
+export { JoinRun } from "./join.ts";
+export type { JoinPage, SavedJoin } from "./join-page.ts";
 export { compileJoin, JOIN_KEYS_MAX, JOIN_TYPES, type JoinSpec } from "./join-plan.ts";
 export type { JoinInput } from "./join-side.ts";
 export { limitExceeded, type StreamLimits } from "./limits.ts";

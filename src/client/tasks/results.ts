@@ -1,4 +1,15 @@
-// The keys in which a set of tasks has its outcomes and its progress, and the one watch that all who wait for them share.
+// Stores and reads the outcomes and the progress of a set of tasks, and wakes the callers that wait for an outcome.
+//
+// Both are keys in the namespace `SET.results`: `r/…` for an outcome, and `p/…` for a progress. A key is a *stem*, which names the
+// task, and the offset of its send. For the task `mail` in partition 0 (offsets are padded with zeros):
+//
+//   sent                           its outcome
+//   at offset 7, without an id     r/normal/0/mail//7
+//   at offset 8, with the id `a`   r/normal/0/mail/a/8, or else the next key of that stem, such as r/normal/0/mail/a/9
+//
+// Sends with one id can be merged into one run, which stores one outcome. That is why they share the later key.
+//
+// All waiters share one watch of the keys `r/…`. It only saves time: each waiter also polls, so a failed watch loses nothing.
 
 import type * as Wire from "../../server/http/schemas/reply-types.ts";
 import { unless } from "../errors.ts";
@@ -10,7 +21,9 @@ import { type Client, keyOf, type Outcome, type SendAddress, stemOf } from "./re
 
 /** The watch outlasts its last waiter by this long, for the next one. */
 const LINGER_MS = 1000;
+/** The most reads of waiters at a time, so that a thousand waiters open no thousand connections. */
 const READS_MAX = 8;
+/** Bounds the memory of `seen`. Forgetting it costs each waiter only one early read. */
 const SEEN_MAX = 1000;
 
 /** A value, and the offset of the send that has left it. */
@@ -19,7 +32,10 @@ interface Found<T> {
   readonly value: T;
 }
 
-/** Gets the outcome of its own place, or undefined if one with its id was stored. */
+/**
+ * Called when the watch sees an outcome. A waiter for a task without an id gets that outcome. One for a task with an id gets
+ * undefined, and must read: the outcome may belong to an earlier send of the id.
+ */
 type Waiter = (outcome: Outcome | undefined) => void;
 
 /** The outcomes of one set of tasks. */
@@ -27,14 +43,17 @@ export class Results {
   readonly namespace: string;
   /** Number of tasks whose progress may not be written yet. */
   progressing = 0;
-  /** The keys of all outcomes since some moment. It is replaced when it is full, and undefined while no watch runs. */
+  /**
+   * The keys of the outcomes that the watch has seen; undefined while none runs. A handle remembers the set at its send. If that
+   * is still the same object and lacks the handle's key, no outcome was missed, and the first read can wait.
+   */
   seen: Set<string> | undefined;
   readonly #ayder: Client;
   /** By the key of a task without an id, and by the stem of one with. */
   readonly #waiters = new Map<string, Set<Waiter>>();
   #watch: { readonly begun: Promise<unknown>; readonly end: AbortController } | undefined;
   #linger: ReturnType<typeof setTimeout> | undefined;
-  /** Reads run in so many lines, so that a thousand waiters open no thousand connections. */
+  /** The last read of each of the `READS_MAX` lines. */
   readonly #lines: Promise<unknown>[] = [];
   #reads = 0;
 
@@ -43,7 +62,7 @@ export class Results {
     this.namespace = `${set}.results`;
   }
 
-  /** The value for a place: without an id its own, with one the first at or after it. */
+  /** Reads the outcome (`r`) or the progress (`p`) of a send. With an id, that is the first of its stem at or after its offset. */
   async read<T>(
     kind: "r" | "p",
     place: SendAddress,
@@ -63,6 +82,7 @@ export class Results {
     );
   }
 
+  /** Lists the first key with a prefix, after the key `after`. */
   #first(
     prefix: string,
     after: string | undefined,
@@ -87,6 +107,7 @@ export class Results {
     await store(cluster, txn, { isOptional: true }).catch(unless("cas_mismatch"));
   }
 
+  /** Runs a read when the one before it in its line has ended. */
   inTurn<T>(read: () => Promise<T>): Promise<T> {
     const line = this.#reads++ % READS_MAX;
     const reading = (this.#lines[line] ?? Promise.resolve()).then(read, read);
@@ -105,23 +126,29 @@ export class Results {
       if (this.#waiters.size > 0) return;
       this.#linger = setTimeout(() => {
         this.#watch?.end.abort();
-        [this.#watch, this.seen] = [undefined, undefined];
+        this.#forgetWatch();
       }, LINGER_MS);
     };
   }
 
-  /** Resolves when the watch misses no later outcome, or has failed. It only saves time: the waiters' own reads meet its errors too. */
+  /** Starts the watch, unless it runs. Resolves once it will see every later outcome, or has failed: the waiters' reads report errors. */
   watch(): Promise<unknown> {
     if (this.#watch !== undefined) return this.#watch.begun;
     const end = new AbortController();
+    // No key has this prefix. The empty page tells the present position in the log, after which the watch begins.
     const page = this.#first("none/", undefined, end.signal);
     this.#watch = { begun: page.catch(() => undefined), end };
     void page
       .then(({ batch_id: batchId }) => this.#follow(batchId + 1, end.signal))
       .catch(() => {
-        if (this.#watch?.end === end) [this.#watch, this.seen] = [undefined, undefined];
+        if (this.#watch?.end === end) this.#forgetWatch();
       });
     return this.#watch.begun;
+  }
+
+  #forgetWatch(): void {
+    this.#watch = undefined;
+    this.seen = undefined;
   }
 
   async #follow(from: number, signal: AbortSignal): Promise<void> {
@@ -130,12 +157,13 @@ export class Results {
       if (event.kind !== "put") continue;
       const key = event.key.slice(this.namespace.length + 1);
       if (this.seen?.add(key).size === SEEN_MAX) {
-        // Handles may keep the old set.
+        // A new object tells handles that keys were forgotten. They may still hold the old one, so it is emptied.
         this.seen.clear();
         this.seen = new Set();
       }
       for (const waiter of this.#waiters.get(key) ?? []) waiter(event.entry.json());
-      for (const waiter of this.#waiters.get(key.replace(/\d+$/, "")) ?? []) waiter(undefined);
+      const stem = key.replace(/\d+$/, "");
+      for (const waiter of this.#waiters.get(stem) ?? []) waiter(undefined);
     }
   }
 }

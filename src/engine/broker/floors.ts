@@ -1,5 +1,13 @@
-// Makes the commands that raise the start offset of a partition. They also mark where the records end that retention deletes,
-// because afterwards nobody can tell whether a deleted offset was a record or a hole.
+// Makes the commands that raise the start offset of a partition, which is its *floor*.
+//
+// Not every offset is a record: aborted transactions, compaction and repairs leave *holes*. A reader below the floor has lost
+// something only if retention deleted a record that it had not read, and after the deletion nobody can tell records from holes. So
+// `recordsEndOf` first finds where the records end, and `floorCommands` stores that in the partition's deletion marks:
+//
+//   offset   0  1  2  3  4  5      R is a record, and - a hole
+//            R  R  R  -  -  R      retention raises the floor from 0 to 5; the records below it end at 3
+//
+// The marks become `{ knownFrom: 0, expiredTo: 3 }`. A reader at offset 2 has lost a record, and one at 3 has lost nothing.
 
 import { DiskFailure } from "../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
@@ -14,10 +22,11 @@ import { recordCountOf, type Topic, type TopicsState } from "../topics/mod.ts";
 import { rangeOf } from "./queues/record-range.ts";
 import type { RecordReads } from "./record-reads.ts";
 
-/** A new start offset, with the stored bytes of all records that its partition ever had below it. */
+/** A new start offset of a partition. */
 interface Floor {
   readonly partition: number;
   readonly startOffset: number;
+  /** The stored bytes of all records that the partition ever had below `startOffset`. */
   readonly bytesBelow: number;
 }
 
@@ -36,17 +45,22 @@ export function floorCommands(
   const start = topic.startOffset[partition] ?? 0;
   const marks = state.deletionMarksOf(topic.id, partition);
   const hasExpired = recordsEnd > start;
-  if (state.featureLevel < FEATURE.deletionMarks || (marks !== undefined && !hasExpired))
-    return [raised];
+  if (state.featureLevel < FEATURE.deletionMarks) return [raised];
+  // Marks begin with the first deletion of any kind. After that, they change only when a record expires.
+  if (marks !== undefined && !hasExpired) return [raised];
   const next = { knownFrom: marks?.knownFrom ?? start, expiredTo: hasExpired ? recordsEnd : 0 };
   return [raised, deletionMarksSet(topic.id, partition, next)];
 }
 
 /**
- * The offset after a partition's last record below `end`; its start offset if there is none. The state knows the aborted ranges on
- * the disks and at the records bound of the packs, and a repair's holes are such ranges. So whole packs expire without the bucket.
- * Only a read shows the other holes in packs and those of compaction. A damaged or missing place counts as a record, which
- * makes the offset a guess. Fails for what may pass: a bucket that does not answer, or a lack of file descriptors.
+ * The offset after a partition's last record below `end`; its start offset if there is none.
+ *
+ * It bisects, asking whether a range has a record. Usually the state can answer, since it lists the holes of aborted transactions
+ * and of repairs. That lets whole packs expire without a request to the bucket. Records must be read in two cases: the topic may
+ * have been compacted, or the last record lies at a place within the packs that the state does not know.
+ *
+ * If a read meets damaged or missing data, that counts as a record, and `isGuess` is set. It fails only for trouble that may pass:
+ * a bucket that does not answer, or a lack of file descriptors.
  */
 export async function recordsEndOf(
   term: Term,
@@ -57,9 +71,9 @@ export async function recordsEndOf(
   end: number,
 ): Promise<Result<{ readonly offset: number; readonly isGuess: boolean }, Refusal>> {
   const bound = state.recordsBoundOf(topic, partition, end);
-  const isKnown = !topic.settings.mayHaveHoles && bound !== undefined;
+  const stateKnowsHoles = !topic.settings.mayHaveHoles && bound !== undefined;
   const hasRecord = async (first: number, to: number): Promise<boolean> => {
-    if (isKnown) return recordCountOf(topic, partition, first, to) > 0;
+    if (stateKnowsHoles) return recordCountOf(topic, partition, first, to) > 0;
     for (let offset = first; offset < to; ) {
       const batch = records.read({
         topicId: topic.id,
@@ -70,11 +84,13 @@ export async function recordsEndOf(
       });
       // The bytes of a read are valid only until the next `await`.
       const range = rangeOf(batch instanceof Promise ? await batch : batch, offset, to, () => 0);
+      // A read that does not advance proves no hole, so it counts as a record.
       if (range.offsets.length > 0 || range.to === offset) return true;
       offset = range.to;
     }
     return false;
   };
+  // The answer lies from `low` to `high`. The first probe is the last offset, which is nearly always a record.
   let low = topic.startOffset[partition] ?? 0;
   let high = Math.min(end, Math.max(low, bound ?? end));
   try {

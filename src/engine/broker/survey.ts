@@ -1,4 +1,14 @@
-// Shows the monitor the topics, groups and queues of a node, one at a time.
+// Shows the monitor the topics, groups and queues of a node, one *finding* at a time.
+//
+// A survey visits only the topics on its agenda, so a quiet topic costs nothing. Each finding states its `cost`, by which the monitor
+// spreads a survey over several turns of the event loop. If only `orders` has changed, which has 32 partitions, a group and a queue:
+//
+//   finding          cost
+//   topic orders     1 + 32 / 16
+//   group billing    4 + 32
+//   queue mail       10 + 32, and more if the leader has to search its jobs or the log's files
+//
+// The survey only reports. The monitor compares the findings with earlier ones, and decides what is a problem.
 
 import { decodeText } from "../../base/lib/codecs/bytes.ts";
 import type { Agenda } from "../../base/lib/collections/agenda.ts";
@@ -12,6 +22,14 @@ import type { DeadLimit } from "./queues/kept-jobs.ts";
 import { deadCountOf, type QueueStatus } from "./queues/queue-status.ts";
 import type { Stall } from "./queues/stalls.ts";
 import type { RefusedFiring } from "./schedules/firings.ts";
+
+/**
+ * The fixed cost of each kind of finding. The unit is the work of counting the lag of one group in one partition. These are rough
+ * weights: they decide only how long a turn of the monitor takes.
+ */
+const COST = { deleted: 1, topic: 1, members: 2, group: 4, queue: 10 } as const;
+/** A topic's finding only adds up numbers, so this many of its partitions cost one unit. */
+const PARTITIONS_PER_COST = 16;
 
 /** A topic. `written` counts the records that the log ever had of it; undefined for a rocket topic. */
 export interface TopicFinding {
@@ -38,7 +56,7 @@ interface Reader {
 export interface GroupFinding extends Reader {
   readonly kind: "group";
   readonly lag: number;
-  /** Its lag in the partitions in which it has committed. It may not want the others, unless its members get all. */
+  /** Its lag in the partitions in which it has committed, since it may not want the others. With members over HTTP, its whole lag. */
   readonly ownLag: number;
   /** Full hours of the clock that have passed since its last use. */
   readonly idleHours: number;
@@ -68,7 +86,7 @@ export interface QueueFinding extends Reader {
   readonly isEmpty: boolean;
 }
 
-/** One step of a survey. A group in a partition has a `cost` of one. */
+/** One step of a survey, with its cost in the unit of `COST`. */
 type Finding = (
   | TopicFinding
   | GroupFinding
@@ -83,7 +101,7 @@ export class Survey {
   readonly node: NodeReports;
   /** The topics of the next survey. The state wakes those that change; the monitor wakes those that it wants to see again. */
   readonly agenda: Agenda;
-  /** What all findings of the last survey depended on. */
+  /** The term in which this node led, and the hour, at the last survey. If either changes, any finding may. */
   #circumstances = "";
 
   constructor(broker: Broker) {
@@ -104,7 +122,7 @@ export class Survey {
     // Kafka's members read without naming their group.
     for (const { topicId, group: name } of this.broker.groupMembers.groups()) {
       this.broker.newReaders.note(topicId, name);
-      yield { kind: "members", topicId, name, cost: 2 };
+      yield { kind: "members", topicId, name, cost: COST.members };
     }
     const nowMs = time.now();
     // Only a leader knows the counts of queues, and groups age by the hour.
@@ -115,7 +133,7 @@ export class Survey {
     for (const topicId of this.agenda.take(nowMs, all)) {
       const topic = state.byId(topicId);
       if (topic === undefined) {
-        yield { kind: "deleted", topicId, cost: 1 };
+        yield { kind: "deleted", topicId, cost: COST.deleted };
         continue;
       }
       const { name, partitions } = topic;
@@ -123,7 +141,8 @@ export class Survey {
       const written = isSealed ? sumOf(topic.writtenOffset) : undefined;
       let bytes = 0;
       for (let at = 0; at < partitions; at++) bytes += storedBytesOf(topic, at);
-      const [heldBy, cost] = [this.#heldBy(topic), 1 + (partitions >> 4)];
+      const heldBy = this.#heldBy(topic);
+      const cost = COST.topic + Math.floor(partitions / PARTITIONS_PER_COST);
       const refused = this.broker.firings.refusedIn(topic);
       yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, refused, cost };
       // Only the leader knows the offsets of a rocket topic.
@@ -133,6 +152,7 @@ export class Survey {
     yield* this.#newGroups();
   }
 
+  /** The groups that have read but never committed, which the state does not know. */
   *#newGroups(): Generator<Finding, void> {
     const { newReaders, replica } = this.broker;
     for (const { topicId, group: name, firstMs, lastMs } of newReaders.all()) {
@@ -146,7 +166,7 @@ export class Survey {
         topic: topic.name,
         name,
         ...figures,
-        cost: 4 + topic.partitions,
+        cost: COST.group + topic.partitions,
       };
     }
   }
@@ -169,11 +189,16 @@ export class Survey {
 
   *#groupsOf(topic: Topic): Generator<Finding, void> {
     const { state, time } = this.broker.replica;
+    // Groups may come and go at each `yield`, so the next one is looked up by the name of the last.
     for (let after: Uint8Array | undefined; state.groups.sizeOf(topic.id) > 0; ) {
       const [first] = state.groups.slots(topic.id, after);
       if (first === undefined) return;
       after = first.name.slice();
-      let [position, lag, ownLag, hour] = [0, this.#recordsOf(topic), 0, 0];
+      // All records count as lag, until a commit in their partition shows that some were read.
+      let lag = this.#recordsOf(topic);
+      let ownLag = 0;
+      let position = 0;
+      let hour = 0;
       for (const slot of state.groups.named(topic.id, after)) {
         const left = this.broker.records.count(topic.id, slot.partition, slot.committedOffset + 1);
         lag -= this.broker.records.count(topic.id, slot.partition) - left;
@@ -183,6 +208,7 @@ export class Survey {
       }
       const name = decodeText(after);
       if (name === REDRIVE_GROUP) continue;
+      // Members over HTTP share all partitions, so the group wants those without a commit too.
       if (lag > ownLag && this.broker.groupMembers.count(topic.id, name).protocol === "http")
         ownLag = lag;
       const idleHours = hour === 0 ? Infinity : hoursBetween(hour, hourOf(time.now()));
@@ -194,7 +220,7 @@ export class Survey {
         lag,
         ownLag,
         idleHours,
-        cost: 4 + topic.partitions,
+        cost: COST.group + topic.partitions,
       };
     }
   }
@@ -206,9 +232,12 @@ export class Survey {
     const letters = state.byName(deadLetter);
     const kept = letters === undefined ? 0 : recordTotalOf(letters);
     const passed = topic.nextOffset.reduce((sum, _, at) => sum + queue.nextOf(at), 0);
+    // A job counts once when the queue takes it from the topic, and again when it ends and is no longer tracked. So both steps
+    // move the position: 5 jobs taken give 2 × 5 - 5 = 5, and 10 once they have ended.
     const position = 2 * passed - queue.tracked.size;
     const status = shown?.ok ? shown.value.status : undefined;
     const seen = status && this.broker.queues.stalls.check(queue, topic, status, position);
+    // Dead jobs that no redrive has brought back yet.
     const unredriven = status?.dead ?? deadCountOf(queue);
     // An open transaction in the dead-letter topic can hide letters.
     const mayHaveLetters =
@@ -217,6 +246,8 @@ export class Survey {
       queue.tracked.size > 0 ||
       topic.nextOffset.some((end, at) => queue.nextOf(at) < end) ||
       (status !== undefined && status.ready + status.leased > 0);
+    // Counting the bytes that a queue retains visits each file of the log.
+    const segmentsCost = status?.retainedBytes ? log.segments.size : 0;
     return {
       kind: "queue",
       topicId: topic.id,
@@ -234,8 +265,7 @@ export class Survey {
       free: seen?.free ?? 0,
       stall: seen?.stall,
       isEmpty: !hasJobs && !mayHaveLetters,
-      cost:
-        10 + topic.partitions + (seen?.cost ?? 0) + (status?.retainedBytes ? log.segments.size : 0),
+      cost: COST.queue + topic.partitions + (seen?.cost ?? 0) + segmentsCost,
     };
   }
 }

@@ -5,7 +5,7 @@ import type { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Fetched, PagePart, PageVisitor, ReplyReservation } from "../../serving/mod.ts";
+import type { Fetched, PageVisitor, ReplyReservation } from "../../serving/mod.ts";
 import { FairPage, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { damageRefusal } from "../failures.ts";
 import type { Outcome } from "../route.ts";
@@ -28,7 +28,7 @@ interface PageLimits {
 
 /**
  * Reads a page of records and replies with it. Returns no promise when the page is small and its records are in memory.
- * @param endOf Returns the reply's fields after the records as JSON text, each after a comma.
+ * @param endOf Returns the JSON from after `count` to the end of the reply. It is called once the records are read.
  */
 export function replyWithPage(
   services: HttpServices,
@@ -42,7 +42,7 @@ export function replyWithPage(
     bytes: maxBytes ?? limits.CONSUME_BYTES_DEFAULT,
     key,
   };
-  const json = new JsonPage(services, scope, { topic, parts }, encoding, only === "keys", endOf);
+  const json = new JsonPage(services, scope, topic.id, encoding, only === "keys", endOf);
   return new FairPage(services, topic, parts, max, json).read();
 }
 
@@ -51,7 +51,6 @@ class JsonPage implements PageVisitor<Outcome> {
   readonly #services: HttpServices;
   readonly #scope: Scope;
   readonly #topicId: number;
-  readonly #parts: readonly PagePart[];
   readonly #endOf: () => string;
   readonly #isKeysOnly: boolean;
   readonly #writer: RecordWriter;
@@ -65,15 +64,14 @@ class JsonPage implements PageVisitor<Outcome> {
   constructor(
     services: HttpServices,
     scope: Scope,
-    { topic, parts }: Pick<Fetched, "topic" | "parts">,
+    topicId: number,
     encoding: Encoding,
     isKeysOnly: boolean,
     endOf: () => string,
   ) {
     this.#services = services;
     this.#scope = scope;
-    this.#topicId = topic.id;
-    this.#parts = parts;
+    this.#topicId = topicId;
     this.#endOf = endOf;
     this.#isKeysOnly = isKeysOnly;
     this.#writer = new RecordWriter(encoding);
@@ -121,8 +119,7 @@ class JsonPage implements PageVisitor<Outcome> {
     if (this.#isRefused) return fail(services.replyMemory.overloaded(this.#scope));
     const { out } = this.#writer;
     if (count === 0) out.text(BEGINNING);
-    const isTruncated = this.#parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
-    out.text(`],"count":${count}${this.#endOf()},"truncated":${isTruncated}}\n`);
+    out.text(`],"count":${count}${this.#endOf()}`);
     services.reading.countSent(out.length);
     this.#held?.release();
     const reply =

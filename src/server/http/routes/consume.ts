@@ -12,6 +12,7 @@ import { fetchRecords, groupRefusal, sinceOf, waitMsOf } from "../../serving/mod
 import { claimOf } from "../access.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { guarded } from "../guarded.ts";
+import { endingOf, type ReadPosition } from "../reply/consume-ending.ts";
 import { replyWithPage } from "../reply/record-page.ts";
 import { textReply } from "../reply/replies.ts";
 import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
@@ -150,23 +151,21 @@ function memberRefusal(
   return groupRefusal(grant, path) ?? broker.leaderGate();
 }
 
-/** The last members of a consume reply: a member's share. */
-function endOf(query: Query, { generation, partitions }: MemberAssignment = NO_SHARE): string {
-  return query.member === undefined
-    ? ""
-    : `,"generation":${generation},"partitions":[${partitions}]`;
-}
-
 const NO_SHARE: MemberAssignment = { generation: 0, partitions: [] };
 
-const noRecords = (path: Path, query: Query): Outcome =>
-  succeed(
-    textReply(
-      path.partition === undefined
-        ? `{"messages":[],"count":0,"next_offsets":{},"commit":{},"truncated":false${endOf(query)}}`
-        : `{"messages":[],"count":0,"next_offset":0,"committed_offset":null,"truncated":false${endOf(query)}}`,
-    ),
-  );
+/** The partitions of a member; undefined for any other reader. */
+const shareOf = (query: Query, share = NO_SHARE): MemberAssignment | undefined =>
+  query.member === undefined ? undefined : share;
+
+/** Answers a consume of a topic that does not exist. */
+function noRecords(path: Path, query: Query): Outcome {
+  const position: ReadPosition =
+    path.partition === undefined
+      ? { kind: "topic", listed: [], mayCommit: false }
+      : { kind: "partition", nextOffset: 0, committed: null };
+  const ending = endingOf({ position, share: shareOf(query), page: undefined });
+  return succeed(textReply(`{"messages":[],"count":0${ending}`));
+}
 
 /** Answers a consume request with the records that are available now. */
 function reply(
@@ -179,19 +178,20 @@ function reply(
   const { topic, parts } = fetched;
   const { broker } = services;
   const [only] = parts;
-  const warned = endOf(query, fetched.share);
-  const replyWith = (endOfPage: () => string): Outcome | Promise<Outcome> =>
+  const share = shareOf(query, fetched.share);
+  // Reading the page moves the `nextOffset` of its parts, so the position is asked for afterwards.
+  const replyWith = (positionAfter: () => ReadPosition): Outcome | Promise<Outcome> =>
     replyWithPage(services, scope, fetched, query, () => {
       const isTruncated = parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
       if (query.key === undefined) broker.givenPages.note(topic.id, path.group, parts, isTruncated);
-      return endOfPage() + (fetched.isLast && !isTruncated ? ',"closed":true' : "");
+      const isClosed = fetched.isLast && !isTruncated;
+      return endingOf({ position: positionAfter(), share, page: { isTruncated, isClosed } });
     });
   if (path.partition !== undefined && only !== undefined) {
     const committed = broker.committedOffset(topic.id, only.partition, path.group) ?? null;
-    return replyWith(
-      () => `,"next_offset":${only.nextOffset},"committed_offset":${committed}${warned}`,
-    );
+    return replyWith(() => ({ kind: "partition", nextOffset: only.nextOffset, committed }));
   }
+  // With `key_partition`, only the partition to which the key hashes is read. The others count as read to their end.
   const hashed = query.key && query.key_partition ? topic.partitionOfKey(query.key) : undefined;
   for (const part of hashed === undefined ? [] : parts)
     if (part.partition !== hashed) part.nextOffset = Math.max(part.nextOffset, part.endOffset);
@@ -202,12 +202,9 @@ function reply(
     fetched.skipped.includes(partition) ||
     query.offsets?.has(partition) === true ||
     (query.offset ?? query.since ?? query.since_ms) !== undefined;
-  return replyWith(() => {
-    const moved = parts.filter((part, i) => part.nextOffset !== before[i] || isAsked(part));
-    const next = moved.map(({ partition, nextOffset }) => `"${partition}":${nextOffset}`);
-    const commit = moved
-      .filter(({ nextOffset }) => nextOffset > 0 && query.key === undefined)
-      .map(({ partition, nextOffset }) => `"${partition}":${nextOffset - 1}`);
-    return `,"next_offsets":{${next}},"commit":{${commit}}${warned}`;
-  });
+  return replyWith(() => ({
+    kind: "topic",
+    listed: parts.filter((part, i) => part.nextOffset !== before[i] || isAsked(part)),
+    mayCommit: query.key === undefined,
+  }));
 }

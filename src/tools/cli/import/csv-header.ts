@@ -19,22 +19,28 @@ export interface Header {
   readonly ofUnits?: BadInput | undefined;
 }
 
+/** Texts above numbers are looked for in so many rows. Further down, they are more likely data than a header below titles. */
 const PREAMBLE_ROWS_MAX = 30;
+/** Years that name columns are at most a decade apart, as in a census. */
 const YEARS_STEP_MAX = 10;
 const COMMENT = /^"?(?:#|\/\/)/;
 
 /** A number, a date or a time. */
 const isValue = (cell: string): boolean => /^\s*-?\d[\d.,:/TZ -]*$/.test(cell);
 const isYear = (cell: string): boolean => /^\s*(?:1[89]|20|21)\d\d\s*$/.test(cell);
-/** Signs for a missing number say nothing about a row. */
+/** Whether a cell says anything about its row. An empty one does not, nor does a sign for a missing number, like `n/a`. */
 const isTelling = (cell: string): boolean =>
   !/^\s*(n\/?a|nan|null|none|\\N|[-?.]*)\s*$/i.test(cell);
+/** The number of cells up to the last filled one. */
 const widthOf = ({ cells }: Cells): number => cells.findLastIndex(isFilled) + 1;
 const isLone = ({ cells }: Cells): boolean => cells.filter(isFilled).length === 1;
 const columnOf = (rows: readonly Cells[], at: number): string[] =>
   rows.map(({ cells }) => cells[at] ?? "").filter(isTelling);
 
-/** The start of a table, with empty lines for the comments that cannot be its rows. @param dialectOf Detects how a text is written. */
+/**
+ * Blanks the comments at the start of a table, up to the last that has too few cells to be a row. Lines keep their numbers.
+ * @param dialectOf Detects how a text is written.
+ */
 export function withoutComments(head: string, dialectOf: (text: string) => Dialect): string {
   const lines = head.split("\n");
   const count = lines.findIndex((line) => isFilled(line) && !COMMENT.test(line));
@@ -51,7 +57,10 @@ export function withoutComments(head: string, dialectOf: (text: string) => Diale
   return "\n".repeat(last + 1) + lines.slice(last + 1).join("\n");
 }
 
-/** The number of values in the fullest column that has a text in this row, and only values below. 0 if the row has a number in any spelling. */
+/**
+ * How strongly a row looks like names above numbers. Among the columns with a text in this row and only values below it, returns
+ * the most values that one has: 2 for `price` above `10` and `20`. Returns 0 if the row itself has a number, even one like `$5`.
+ */
 function valuesBelow(sample: readonly Cells[], at: number): number {
   const { cells = [] } = sample[at] ?? {};
   if (cells.some((cell) => /^\P{L}*\d/u.test(cell))) return 0;
@@ -99,7 +108,7 @@ function hasShape(cell: string, values: readonly string[]): boolean {
   });
 }
 
-/** A cell of this row that is a value, an address, a text that its column has again, or a code like those below it. */
+/** A cell that shows this row to be data: a value, an address, a text that its column has again, or a code like those below it. */
 function dataIn(sample: readonly Cells[], at: number): string | undefined {
   const header = sample[at] as Cells;
   // Files that were joined repeat the whole header, perhaps after a byte order mark.
@@ -150,20 +159,25 @@ function doubtOfUnits(row: Cells, header: Cells): BadInput {
 /** The row with the names of the columns. Throws `BadInput` if it looks like data, or another row like names too. */
 export function headerOf(sample: readonly Cells[], note: Listener["note"]): Header | undefined {
   const width = usualOf(sample.map(widthOf)).value;
+  // A title is much narrower than the table, or is the first row and has a single text.
   const isShort = (row: Cells): boolean => {
     if (row.cells.length > 2 && isLone(row) && width > 1 && row === sample[0]) return true;
     const used = widthOf(row);
     return used < width && (used === 1 || used * 2 <= width);
   };
+  // There are two candidates: the first row that is not short (`first`), and the first from there with texts above numbers (`at`).
   const first = sample.findIndex((row) => !isShort(row));
-  const [top, header] = [sample[0], sample[first]];
+  const top = sample[0];
+  const header = sample[first];
   if (top === undefined || header === undefined) return undefined;
   const at = sample
     .slice(0, PREAMBLE_ROWS_MAX)
     .findIndex((_, i) => i >= first && valuesBelow(sample, i) > 0);
   const lower = at > first && valuesBelow(sample, at) > 1 ? sample[at] : undefined;
+  // The lower one wins if all above it can only be titles.
   if (lower && isBelowTitles(sample, at, true) && dataIn(sample, at) === undefined)
     return chosen(sample, at, note);
+  // Otherwise the upper one is the header, unless one of the following four doubts refuses the file.
   const value = dataIn(sample, first);
   if (value !== undefined) {
     const likely = at > first ? (sample[at] as Cells) : top;

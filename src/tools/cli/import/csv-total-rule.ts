@@ -7,6 +7,9 @@
 //   Total Recall,65      may be one, and so may any other sum beside a label
 //   cup,65               is a row: one short number is often a sum by chance
 //   Total Recall,113     is a row, as is any row without a sum
+//
+// "May be one" is the verdict `doubtful`, which refuses the file, so that the user decides. Only a row with a label is ever left
+// out. The more digits a sum has, and the more rows (its *parts*), the less likely it is chance.
 
 import { isFilled } from "./csv-cells.ts";
 import { type Figures, isNear, type Match, type Place, type Sums } from "./csv-sums.ts";
@@ -20,15 +23,17 @@ export interface Label {
   readonly rest: string;
 }
 
+/** The words for a total in English, German, Dutch and some Romance languages. */
 const WORD =
   /\b(?:(?:grand|sub)[ -]?)?(?:total[se]?|totaal|sum|(?:gesamt|zwischen)?summe|(?:ins)?gesamt)\b/i;
+/** A longer cell is prose that happens to have the word. */
 const LABEL_CHARS_MAX = 80;
-/** Without another sign, the sum of one column needs so many parts and digits. */
+/** With so many parts and significant digits, the sum of a single column is beyond chance. */
 const LONE_PARTS_MIN = 5;
 const LONE_DIGITS_MIN = 4;
-/** Sums of only two rows need so many digits together. */
+/** With so many digits together, sums in several columns are beyond chance, even those of only two rows. */
 const PAIR_DIGITS_MIN = 6;
-/** The sums of a row without any text need so many digits together. */
+/** A row without any text is doubtful if its sums have so many digits together, and otherwise only suspect. */
 const BARE_DIGITS_MIN = 3;
 /** A date with dots, which reads as an amount with thousands too. */
 const DOTTED_DATE = /^\s*\d+\.\d\d?\.\d+\s*$/;
@@ -49,6 +54,7 @@ export function verdictOn(
   run: Sums,
   place: Place,
 ): Verdict {
+  // The label is just the word, or names the rows above it, as `North Total` does below those of `North`.
   const isNamed =
     label !== undefined &&
     (label.rest === "" || (run.last?.cells.some((cell) => cell.trim() === label.rest) ?? false));
@@ -70,11 +76,14 @@ export function verdictOn(
       return "doubtful";
   }
   if (isBeyondChance(sums, misses)) return "doubtful";
-  const isLong = sums.some(({ parts }) => parts > 2);
+  const hasManyParts = sums.some(({ parts }) => parts > 2);
   const lacksText = own.length === 0 && gaps.length > 0;
-  if (label !== undefined && isNamed) return isLong ? "suspect" : "row";
+  if (label !== undefined && isNamed) return hasManyParts ? "suspect" : "row";
   if (label !== undefined) return misses === 0 || lacksText ? "doubtful" : "row";
-  const isBare = lacksText && (misses === 0 ? isLong || gaps[0] === 0 : isLong && gaps[0] === 0);
+  // Two signs are left: a sum of many rows, and an empty first cell. If another column misses its sum, both are needed.
+  const lacksFirstCell = gaps[0] === 0;
+  const isBare =
+    lacksText && (misses === 0 ? hasManyParts || lacksFirstCell : hasManyParts && lacksFirstCell);
   if (!isBare) return "row";
   return digitsIn(sums) >= BARE_DIGITS_MIN ? "doubtful" : "suspect";
 }
@@ -101,6 +110,7 @@ function ownCells(
   });
 }
 
+/** The significant digits of a sum: 2 for 6500, and 3 for 65.5. Rounding drops the errors of floats. */
 const digitsOf = ({ value }: Match): number =>
   Number(value.toPrecision(12))
     .toExponential()

@@ -8,8 +8,13 @@
 //   lamp,35
 //   cup,7
 //
-// A total without a label is found below its rows, or as the sum of all others if it is the first row, or has the largest
-// number or the first empty cell of a column. csv-total-rule.ts judges each comparison.
+// A *label* is a cell with a word like "total", and a *run* is the rows since the last total of some level. A labelled row that
+// fits no run above it is a *heading*. A *namesake* is a row that is just called "Total", but is no sum.
+//
+// A row without a label is compared with the runs above it. At the end, a few are also compared with all other rows: the first
+// row, and for each column the row with its largest number and the row with its first empty cell.
+//
+// `csv-total-rule.ts` judges each comparison. A total is left out, and a doubtful row refuses the file.
 
 import { BadInput, shown } from "./bad-input.ts";
 import type { Cells } from "./csv-cells.ts";
@@ -18,12 +23,13 @@ import { amountIn, type Figures, Sums } from "./csv-sums.ts";
 import { isLeading, type Label, labelOf, type Verdict, verdictOn } from "./csv-total-rule.ts";
 import type { Listener } from "./source.ts";
 
-/** The levels of subtotals, with the whole table. */
+/** The most levels of subtotals, counting the whole table. Each costs an addition for every number. */
 const LEVELS_MAX = 5;
-/** So many rows with a label wait for the end, and so many with a column's largest number or first empty cell. */
+/** Bounds each list of rows that wait for the end, so that memory does not grow with the table. */
 const WAITING_MAX = 32;
+/** More lines of text than this below a total are taken for rows. */
 const FOOTNOTES_MAX = 10;
-/** A sign, a colon or a sentence of four words. `Acme Inc.` is a name. */
+/** A footnote begins with `*` or `©`, has a colon, or is a sentence of at least four words. `Acme Inc.` is a name. */
 const NOTE = /^\s*[*©]|:\s|(?:\s\S+){3}\.$/;
 
 /** A row with a label that is not the sum of rows above it. */
@@ -45,7 +51,7 @@ export async function findTotals(
   return search.end(note);
 }
 
-/** A short sum may be chance among some rows, but hardly among all others, or twice in a row. */
+/** Makes a suspect row doubtful. A small sum of some rows may be chance, but hardly one of all other rows, or a second in a row. */
 const strictly = (verdict: Verdict): Verdict => (verdict === "suspect" ? "doubtful" : verdict);
 
 const doubtOf = (line: number, reason: string): BadInput =>
@@ -54,15 +60,18 @@ const doubtOf = (line: number, reason: string): BadInput =>
     line,
   );
 
-/** A label with other words, like `Total Recall`, is more often a name. */
+/** How the sums set a labelled row aside. A label with other words, like `Total Recall`, is `likely` the name of an ordinary row. */
 const placeOf = ({ rest }: Label): "aside" | "likely" => (rest === "" ? "aside" : "likely");
 
 class Search {
   /** The rows since the last total of each level. The last run is the whole table. */
   readonly #runs = [new Sums()];
+  /** The last heading, with the sums of the rows below it. */
   #heading: (Labelled & { readonly below: Sums }) | undefined;
+  /** The labelled rows that fit neither above nor below. */
   readonly #waiting: Labelled[] = [];
   #first: Figures | undefined;
+  /** By column: the row with the largest number, and in the next map the first row with an empty cell. */
   readonly #largest = new Map<number, Figures>();
   readonly #firstEmpty = new Map<number, Figures>();
   /** The lines since the last total, while they have only one text each. */
@@ -71,7 +80,7 @@ class Search {
   #bits = new Uint8Array(0);
   #count = 0;
   #firstLine = Number.POSITIVE_INFINITY;
-  /** How many more of the rows that are just called "Total" are no sums than are. */
+  /** Among the rows that are just called "Total": the namesakes minus the totals. */
   #namesakes = 0;
   /** The rows since the last suspect one without a label. */
   #sinceSuspect: Sums | undefined;
@@ -175,7 +184,7 @@ class Search {
     return true;
   }
 
-  /** @param mayGoOn Whether the next label may be a name among the heading's rows. */
+  /** Compares the heading with the rows below it. @param mayGoOn Whether the next label may be a name among the heading's rows. */
   #endHeading(mayGoOn: boolean): void {
     if (this.#heading === undefined) return;
     const { row, label, below } = this.#heading;
@@ -186,7 +195,7 @@ class Search {
   }
 
   #wait(labelled: Labelled): void {
-    // Names must not take the place of a later total.
+    // A bare "Total" has more room, so that names like `Total Recall` cannot crowd it out.
     const room = labelled.label.rest === "" ? 2 * WAITING_MAX : WAITING_MAX;
     if (this.#waiting.length < room) this.#waiting.push(labelled);
   }
@@ -197,6 +206,7 @@ class Search {
     if (verdict !== "total") return false;
     this.#count += 1;
     this.#firstLine = Math.min(this.#firstLine, line);
+    // `take` has counted it as a namesake: undo that, and count a total.
     if (label?.rest === "") this.#namesakes -= 2;
     this.#mark(line);
     return true;

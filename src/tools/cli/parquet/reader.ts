@@ -1,6 +1,13 @@
-// Reads a topic for an export, and decides where each file begins and ends. Partitions with small backlogs are read together,
-// so that the node passes its log once for all of them. A file still ends only when it is full or its partition has no more
-// records. So wide topics get no smaller files, and the replacement of a file without a mark is not cut short.
+// Reads a topic for an export, and decides where each file begins and ends. A file that is being filled is a *draft*.
+//
+// Partitions share the log, so those with small backlogs are read together, and the node passes its log once for all of them. Their
+// drafts must fit the memory together. With 32 MiB for that:
+//
+//   partition   0        1        2         3
+//   backlog     10 MiB   15 MiB   100 MiB   20 MiB      0 and 1 are read together, then 2 alone, then 3 alone
+//
+// Either way, a file ends only when it is full or its partition has no more records. So a topic with many partitions gets no smaller
+// files. And a file that is written again after a crash has at least the records of the one that it replaces.
 
 import type { WireMessage } from "../../../client/mod.ts";
 import type * as Wire from "../../../server/http/schemas/reply-types.ts";
@@ -40,6 +47,7 @@ export interface ReaderOptions {
 type PartitionPage = Wire.InBase64<Wire.PartitionRecords>;
 type TopicPage = Wire.InBase64<Wire.TopicRecords>;
 
+/** The default of `sharedBytesMax`. More would save passes over the log, at the cost of the export's memory. */
 const SHARED_BYTES_MAX = 32 << 20;
 
 /** Reads the records that a destination does not have yet. */
@@ -78,7 +86,7 @@ export class TopicReader {
   /** Whether a group has committed in any partition. */
   async hasCommits(group: string): Promise<boolean> {
     const { ask, topic } = this.#options;
-    // `after` is exclusive, so the listing starts from the name without its last character. And a page has all partitions of its groups.
+    // `after` is exclusive, so the listing starts from the name without its last character: `expor` for `export`.
     for (let after: string | null = [...group].slice(0, -1).join(""); after !== null; ) {
       const path = `/broker/groups/${encodeURIComponent(topic)}?after=${encodeURIComponent(after)}`;
       const page: Wire.CommitPage = await ask(path);
@@ -115,6 +123,7 @@ export class TopicReader {
   /** @param partitions The number of partitions of the topic. */
   async #readTogether(drafts: readonly Draft[], partitions: number): Promise<void> {
     const open = new Map(drafts.map((draft) => [draft.bounds.partition, draft]));
+    // A consume of a topic reads all partitions. Those outside this set start past their end, and so give no records.
     const offsets = new Map<number, number>();
     for (let partition = 0; partition < partitions; partition++)
       offsets.set(partition, open.get(partition)?.position ?? PAST_END);
@@ -155,7 +164,7 @@ export class TopicReader {
     return page.truncated;
   }
 
-  /** The estimate of a backlog can be too low, such as that of compressed records. The largest partitions are then read alone. */
+  /** Finishes the largest drafts alone until the others fit the memory. A backlog can exceed its estimate, as compressed records do. */
   async #storeLargestUntilFits(
     open: Map<number, Draft>,
     offsets: Map<number, number>,

@@ -1,5 +1,15 @@
 // Creates topics, adds partitions and changes settings. `Controls` gives each request its turn. All topics of a request go
 // into one log entry, and a refused topic does not stop the others.
+//
+// Each topic is first *decided*, which gives its outcome and its commands, and then checked against the limits together with the
+// topics before it. If `a` exists with 2 partitions, and there is room for one more topic:
+//
+//   request           outcome                  commands
+//   a, 4 partitions   not created, but grown   `topicCreated` with the id of `a` and 4 partitions
+//   b, 1 partition    created                  `topicCreated` with a new id, and those of its settings
+//   c, 1 partition    `limit_exceeded`         none
+//
+// A dry run decides in the same way, and logs nothing.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type ControlCommand, RETENTION_ALL_PARTITIONS } from "../../base/model/command-codec.ts";
@@ -73,7 +83,7 @@ const NO_ID = refuse(
 
 const invalid = (message: string) => fail(refuse("invalid_parameter", message));
 
-/** What a dry run would have added. A run counts on in it, so that the next one finds the limits as if it were done. */
+/** What dry runs would have added. Each run adds to it, so that the next one meets the limits as if the earlier ones were real. */
 interface Added {
   topics: number;
   partitions: number;
@@ -101,12 +111,13 @@ export class TopicChanges {
     });
     const { state } = replica;
     const counts = countOwners(state, shares);
-    const earlier = (max: number): number =>
+    // Until the cluster has this feature, the lower limits of older nodes hold.
+    const earlierMax = (max: number): number =>
       state.featureLevel >= FEATURE.manyTopics ? Infinity : max;
     this.#topics = shares.limit({
       name: "topics",
       get max() {
-        return Math.min(limits.topicsMax, earlier(EARLIER_TOPICS_MAX));
+        return Math.min(limits.topicsMax, earlierMax(EARLIER_TOPICS_MAX));
       },
       total: () => state.topicCount + this.#unapplied.size,
       parts: () => counts().topics.parts(),
@@ -114,7 +125,7 @@ export class TopicChanges {
     this.#partitions = shares.limit({
       name: "partitions",
       get max() {
-        return Math.min(limits.partitionsMax, earlier(EARLIER_PARTITIONS_MAX));
+        return Math.min(limits.partitionsMax, earlierMax(EARLIER_PARTITIONS_MAX));
       },
       total: () => state.partitionCount + this.#unapplied.weight,
       parts: () => counts().partitions.parts(),
@@ -167,7 +178,13 @@ export class TopicChanges {
     );
   }
 
-  /** Decides each name once: the commands of a request are not applied before all are decided. */
+  /**
+   * Decides the topics of a request when it has its turn, and logs their commands. A repeated name gets the outcome of its first
+   * mention, because the state does not show that one's commands yet.
+   * @param dryRun If set, nothing is logged, and what would be added is counted in it.
+   * @param isOwnTopicOnly Whether the request concerns one topic alone. It need not wait for other such requests to be applied, so
+   * what it adds is counted in `#unapplied` meanwhile.
+   */
   #submit<Request extends { readonly name: string }, T>(
     requests: readonly Request[],
     dryRun: Added | undefined,
@@ -249,7 +266,10 @@ export class TopicChanges {
     });
   }
 
-  /** A writer learns of a missing feature level before its first record, not at its closing. And only an admin exempts from retention. */
+  /**
+   * Why a write may not create its topic as it asks. An expiry exempts a topic from the retention for all topics, so it may need an
+   * admin. And a cluster that cannot close topics yet refuses now, and not when the writer has sent all its records.
+   */
   #writerRefusal({ name, settings, writer }: TopicRequest): Refusal | undefined {
     if (writer === undefined) return undefined;
     const { ttlMs, maxBytes } = this.#replica.state.ruleAt(undefined, undefined);
@@ -275,7 +295,7 @@ export class TopicChanges {
       return fail(topicExists(name, differences));
     const wanted = Math.max(topic.partitions, request.partitions ?? 0);
     const warning = wanted > topic.partitions ? this.#againstGrowth(topic, request) : undefined;
-    // Only a request that may create the topic can say in its outcome that the topic differs.
+    // A plain create succeeds without the partitions, and warns. A request that expects the topic is about them, and fails.
     if (warning !== undefined && request.expects !== undefined) return invalid(warning);
     const partitions = warning === undefined ? wanted : topic.partitions;
     const differs = differences
@@ -291,7 +311,7 @@ export class TopicChanges {
     return succeed({ outcome, commands: [{ kind: "topicCreated", ...grown }], partitionsAdded });
   }
 
-  /** The commands that give a topic a partitioner, and a retention rule and its present settings with changes. */
+  /** The commands that apply `changes` to a topic's settings and to `rule`, and set its partitioner. What stays the same gets none. */
   #commandsFor(
     topic: Pick<Topic, "id" | "name" | "mode" | "settings" | "rule">,
     partitioner: Partitioner,
@@ -337,7 +357,7 @@ export class TopicChanges {
     return undefined;
   }
 
-  /** New partitions move most keys, away from their earlier records. */
+  /** Why a topic should get no more partitions; undefined when it may. They would move most keys away from their earlier records. */
   #againstGrowth(topic: Topic, { movesKeys }: TopicRequest): string | undefined {
     if (movesKeys === "always" || sumOf(topic.reservedOffset) === 0) return undefined;
     const ordered = [...this.#replica.state.queues.all(topic.id)].find(
@@ -352,7 +372,8 @@ export class TopicChanges {
   }
 
   #tooMany(limit: SharedLimit, owner: Scope): Refusal {
-    const [topicsMax, partitionsMax] = [this.#topics.table.max, this.#partitions.table.max];
+    const topicsMax = this.#topics.table.max;
+    const partitionsMax = this.#partitions.table.max;
     const { fields, sentence } = limit.refused(owner);
     return refuse(
       "limit_exceeded",

@@ -1,8 +1,16 @@
 // Pages through the records of several partitions in the order of their append times, in either direction, and searches them.
 // A position is an offset in each partition, so no record is missed or repeated whatever is appended or deleted between pages.
 //
-// A page reads a window of offsets of one partition at a time. A search by key passes nearly all that it reads, and the partitions
-// share the blocks of the log. So it reads a large window of every partition together, each the same share of what is left of it.
+// A page merges the partitions. For example, backwards from the end, with a limit of 3 (offset@time):
+//
+//   partition 0   0@10  1@40  2@50     from {0: 3, 1: 2}
+//   partition 1   0@20  1@45           the page has the times 50, 45 and 40, and the next begins at {0: 1, 1: 1}
+//
+// Records are read in *windows*, which are ranges of offsets. A window's size, its *span*, adapts to what the last one has cost.
+// An ordinary page reads one window at a time, of the partition whose record may come next (`advance`).
+//
+// A search by key discards nearly all that it reads, and the partitions share the blocks of the log. So it reads a large window of
+// every partition together (`search`). Each covers the same share of what is left of its partition, and thus about the same blocks.
 
 import { limits } from "../../base/config/mod.ts";
 import { replyBytesOf } from "../../base/model/header-list.ts";
@@ -71,6 +79,7 @@ interface PartitionScan<T> {
   found: Found<T>[];
   /** Number of offsets in the next window. */
   span: number;
+  /** Whether this page has done work here. It does not end early before that. */
   hasAdvanced: boolean;
   isDone: boolean;
 }
@@ -80,6 +89,7 @@ interface Window<T> {
   readonly scan: PartitionScan<T>;
   readonly from: number;
   readonly to: number;
+  /** The first offset that has not been read. */
   next: number;
   records: number;
   bytes: number;
@@ -88,17 +98,25 @@ interface Window<T> {
   readonly found: Found<T>[];
 }
 
+/** A *load* is the share of its budget that a read has used. Below this one, a window of twice the span still fits. */
+const LIGHT_LOAD = 0.5;
+/** A window before the position is wasted unless it is completed, so it may overdraw its budget so many times. */
+const BACKWARD_LOAD_MAX = 4;
+/** The spans of a search aim at one budget, by an estimate. This leaves room for its error. */
+const SEARCH_LOAD_MAX = 2;
+
 const cursor = new RecordCursor();
 
 /** Reads a page. Rejects with `DamagedRecords` or `Overtaken`. */
 export async function browse<T>(source: Source, request: Browse<T>): Promise<Browsed<T>> {
   const { from, isBackward, limit } = request;
   const scans = [...from].map(([partition, offset]) =>
-    readerClassOf(source, request, partition, offset),
+    startScan(source, request, partition, offset),
   );
   if (request.search !== undefined) spreadSpans(source, scans, isBackward);
   const items: T[] = [];
-  let [records, bytes] = [0, 0];
+  let records = 0;
+  let bytes = 0;
   let scan = firstOf(scans, isBackward);
   for (; scan !== undefined && items.length < limit; scan = firstOf(scans, isBackward)) {
     const found = scan.found.pop();
@@ -136,7 +154,8 @@ export const endOf = (topic: Pick<PinnedTopic, "partitions" | "partition">): Pos
 export const isAtStart = ({ topic }: Source, position: Position): boolean =>
   position.entries().every(([at, offset]) => offset <= topic.partition(at).startOffset);
 
-function readerClassOf<T>(
+/** The scan of a partition from an offset. Its first span is its share of the page, or of one read if records are large. */
+function startScan<T>(
   { topic }: Source,
   { from, isBackward, limit }: Browse<T>,
   partition: number,
@@ -164,6 +183,7 @@ function firstOf<T>(
   let firstRank = Infinity;
   for (const scan of scans) {
     if (scan.isDone && scan.found.length === 0) continue;
+    // The lowest rank is next in the page's direction. A partition without a known time comes first, so that it is read.
     const rank = sign * (timeOf(scan) ?? -sign * Infinity);
     if (
       rank < firstRank ||
@@ -182,7 +202,8 @@ function spreadSpans<T>(
   scans: readonly PartitionScan<T>[],
   isBackward: boolean,
 ): void {
-  let [records, bytes] = [0, 0];
+  let records = 0;
+  let bytes = 0;
   for (const scan of scans) {
     const range = topic.partition(scan.partition);
     const at = Math.max(scan.at, range.startOffset);
@@ -208,8 +229,9 @@ function windowOf<T>({ topic }: Source, scan: PartitionScan<T>, isBackward: bool
 function conclude<T>({ topic }: Source, request: Browse<T>, window: Window<T>, load: number): void {
   const { isBackward } = request;
   const { scan, from, to } = window;
+  // An incomplete window was too large. Backwards all its work is lost, so the span shrinks faster.
   if (window.next < to) scan.span = Math.ceil(scan.span / (isBackward ? 4 : 2));
-  else if (load < 0.5) scan.span *= 2;
+  else if (load < LIGHT_LOAD) scan.span *= 2;
   if (isBackward && window.next < to) return;
   scan.at = isBackward ? Math.min(from, to) : window.next;
   scan.reachedMs = (isBackward ? window.firstMs : window.lastMs) ?? scan.reachedMs;
@@ -231,7 +253,7 @@ async function advance<T>(
   const load = (): number =>
     Math.max(window.records / limits.BROWSE_STEP_RECORDS, window.bytes / limits.CONSUME_STEP_BYTES);
   do await source.reading.run(() => readStep(source, request, window));
-  while (request.isBackward && window.next < window.to && load() < 4);
+  while (request.isBackward && window.next < window.to && load() < BACKWARD_LOAD_MAX);
   conclude(source, request, window, load());
   return window;
 }
@@ -259,9 +281,11 @@ async function search<T>(
 ): Promise<Window<T>[]> {
   const { KEY_PAGE_RECORDS, KEY_PAGE_BYTES } = limits;
   const windows = scans.map((scan) => windowOf(source, scan, request.isBackward));
-  // With one for each partition, windows of a single offset are always completed.
+  // Room for one more record per partition: windows that have shrunk to one offset are then all completed, so the search advances.
   const foundMax = request.limit + scans.length;
-  let [records, bytes, found] = [0, 0, 0];
+  let records = 0;
+  let bytes = 0;
+  let found = 0;
   const load = (): number => Math.max(records / KEY_PAGE_RECORDS, bytes / KEY_PAGE_BYTES);
   let open = windows;
   const step = (): undefined | Promise<undefined> => {
@@ -274,9 +298,12 @@ async function search<T>(
         const batch = batches[i];
         if (batch instanceof Error) throw batch;
         if (batch === undefined || found >= foundMax) continue;
-        [records, bytes] = [records - window.records, bytes - window.bytes];
+        // A window counts all its reads, so the totals swap its old figures for the new ones.
+        records -= window.records;
+        bytes -= window.bytes;
         found += fill(request, window, batch, foundMax - found);
-        [records, bytes] = [records + window.records, bytes + window.bytes];
+        records += window.records;
+        bytes += window.bytes;
       }
     };
     const set = readSet(reads, most);
@@ -284,7 +311,8 @@ async function search<T>(
       ? set.then((one) => source.reading.count(() => take(one)))
       : take(set);
   };
-  while (open.length > 0 && found < foundMax && load() < 2) await source.reading.run(step);
+  while (open.length > 0 && found < foundMax && load() < SEARCH_LOAD_MAX)
+    await source.reading.run(step);
   for (const window of windows)
     conclude(source, request, window, Math.max(load(), found / foundMax));
   return windows;

@@ -12,7 +12,8 @@
 //                                   →  {A B C}@7
 //
 // So between two steps, every client has got exactly what lies before the position of its feed. Clients join and are sent away
-// only then. A feed takes a step when it is due and one of its clients is ready.
+// only then. A *step* takes one chunk from the source and gives it to the clients. A feed takes one when it is *due*, because its
+// source may have something new, and one of its clients is ready. Between steps it *rests*.
 
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
@@ -61,9 +62,11 @@ export class Feed {
   #hasSent = false;
   /** The name under which other feeds find this one while it rests. */
   #place: string | undefined;
-  /** When the next keep-alive is due, when the first token expires, and when the alarm rings, as `performance.now()`. */
+  /** When the next keep-alive is due. This time and the next two are those of `performance.now()`. */
   #keepAliveAtMs: number;
+  /** When the first token of a client expires. */
   #expiryAtMs = Infinity;
+  /** When the alarm for the earlier of the two rings. */
   #alarmAtMs = Infinity;
   #cancelAlarm: (() => void) | undefined;
   #unsubscribe: (() => void) | undefined;
@@ -98,6 +101,7 @@ export class Feed {
     return this.source.readerClass ?? "narrow";
   }
 
+  /** Makes the feed due, and queues its next step with the scheduler, which has a line for each class of reader. */
   #enterLine(pollClass: PollClass): void {
     this.#isDue = true;
     if (this.#isStepping) return;
@@ -108,7 +112,7 @@ export class Feed {
     this.#line = { pollClass, leave: this.#services.pollScheduler.enter(pollClass, this.#onTurn) };
   }
 
-  /** The turn may begin within the call of `wake`, whose caller is in the middle of a change, such as replacing the log. */
+  /** Defers the step: the turn may begin within `wake`, whose caller is in the middle of a change, such as replacing the log. */
   readonly #onTurn = (): void =>
     queueMicrotask(() => {
       this.#line = undefined;
@@ -123,6 +127,7 @@ export class Feed {
       while (this.#isDue && this.#review()) {
         this.#isDue = false;
         this.#leavePlace();
+        // Reading moves the source on, so clients that stay behind need a copy from before.
         const before = this.#clients.size > 1 ? this.source.fork() : undefined;
         const hello = this.#hasSent ? undefined : this.source.hello;
         const next = hello && this.source.startsWithHello ? hello : await this.source.next();
@@ -166,7 +171,10 @@ export class Feed {
     return hasReady;
   }
 
-  /** What a step without data sends. Changes that the clients do not get also wake the feed, and must not delay the keep-alive. */
+  /**
+   * What a step without data sends: the opening bytes of a new stream, a keep-alive if one is due, or nothing. A feed can be woken
+   * again and again by changes that its clients do not get, so every such step checks the time.
+   */
   #fillerOf(next: "poll again" | undefined): Uint8Array | undefined {
     const hello = next === undefined && !this.#hasSent ? this.source.hello : undefined;
     return (
@@ -190,8 +198,9 @@ export class Feed {
   async #share(output: Uint8Array | StreamEnd, before: StreamSource): Promise<number> {
     const { pollScheduler, replyMemory } = this.#services;
     const bytes = output instanceof StreamEnd ? output.last : output;
-    const fitting = Math.ceil(limits.TAIL_PIECE_BYTES / bytes.length);
-    const perTurn = Math.min(limits.FEED_TURN_CLIENTS, fitting);
+    // A turn sends about one piece's worth of bytes in all, so a large chunk goes to fewer clients at a time.
+    const clientsPerPiece = Math.ceil(limits.TAIL_PIECE_BYTES / bytes.length);
+    const perTurn = Math.min(limits.FEED_TURN_CLIENTS, clientsPerPiece);
     const held = replyMemory.hold(this.#scope, heldBytesOf(bytes), () => undefined);
     const clients = this.#clients.values();
     const behind: FeedClient[] = [];
@@ -216,6 +225,7 @@ export class Feed {
     return served;
   }
 
+  /** Moves the clients that have not got a chunk into a new feed, whose source is still before it. */
   #leaveBehind(clients: readonly FeedClient[], source: StreamSource): void {
     const open = clients.filter(({ feed }) => feed === this);
     if (open.length === 0) return;
@@ -249,6 +259,7 @@ export class Feed {
     this.#setAlarm();
   }
 
+  /** Takes over the clients of a feed at the same place, and closes it. */
   #absorb(other: Feed): void {
     for (const client of other.#clients) {
       this.#clients.add(client);
@@ -263,7 +274,7 @@ export class Feed {
     if (this.#isDue || other.#isDue) this.wake();
   }
 
-  /** An alarm that is too early stays, and is set again when it rings. So a busy feed sets few. */
+  /** Sets the alarm for the next keep-alive or expiry. An earlier alarm is left to ring and then set anew, so a busy feed sets few. */
   #setAlarm(): void {
     const atMs = Math.min(this.#keepAliveAtMs, this.#expiryAtMs);
     if (this.#isDue || atMs >= this.#alarmAtMs) return;

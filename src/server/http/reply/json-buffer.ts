@@ -17,6 +17,7 @@ import { FULL_SHARE, reuseMemory, takeBuffer } from "./reply-buffers.ts";
 
 /** The most bytes of names, numbers and punctuation between two strings of a record. */
 const FRAME_BYTES = 256;
+/** Room for the unused part of the last word written, which has at most eight bytes. */
 const SLACK_BYTES = 16;
 /** Room for what follows a string with long escapes, such as a key or a lease, which would otherwise double its buffer. */
 const SEQUEL_BYTES = 16_384;
@@ -24,6 +25,7 @@ const SEQUEL_BYTES = 16_384;
 /** From this length on, a call of native code is faster than a loop. */
 const NATIVE_BASE64_BYTES = 160;
 
+/** The memory of a buffer that has none from the pool. */
 const NOTHING = memoryOf(new Uint8Array(0));
 
 /** An ASCII text in words of eight bytes. No such word is a NaN, whose bits a copy could change. */
@@ -50,15 +52,17 @@ const ALPHABET = encodeText("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxy
 const BASE64_PAIRS = new Uint16Array(4096).map(
   (_, bits) => (ALPHABET[bits >> 6] as number) | ((ALPHABET[bits & 63] as number) << 8),
 );
+/** `=`, which fills the last group of base64. */
 const PAD = 61;
 
 /** What stands for each byte in a JSON string. Those from 128 on are parts of UTF-8, and stay. */
 const ESCAPES = Array.from({ length: 256 }, (_, byte) =>
   byte < 128 ? encodeText(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)) : [byte],
 );
+/** The length of `\u00XX`. */
 const ESCAPE_BYTES_MAX = 6;
 
-/** The same for two bytes, as a word and its length. The length is 0 if one of them needs `\u00XX`, which no word holds. */
+/** What stands for each pair of bytes, as a word and its length. The length is 0 if one of them needs `\u00XX`, which no word holds. */
 const PAIR_WORDS = new Int32Array(65_536);
 const PAIR_LENGTHS = new Uint8Array(65_536);
 
@@ -76,9 +80,17 @@ function fillPairs(): void {
   }
 }
 
+/** The high bit of each byte of a word. Only bytes that are not ASCII have it. */
 const HIGH_BITS = 0x80_80_80_80 | 0;
 
-/** Sets a high bit if one of four bytes is a control character, a quote or a backslash, or is not ASCII. */
+/**
+ * Sets one of `HIGH_BITS` if one of four bytes is a control character, a quote or a backslash, or is not ASCII. A subtraction sets
+ * the high bit of a byte that is smaller than what is subtracted:
+ *
+ * - `^ 0x02` turns the quote, 0x22, into 0x20, and leaves control characters below that. So these are the bytes below 0x21.
+ * - `^ 0x5c` turns the backslash into 0, the only byte below 1.
+ * - A byte that is not ASCII has the bit already.
+ */
 const specialsOf = (word: number): number =>
   ((word ^ 0x02_02_02_02) - 0x21_21_21_21) |
   0 |
@@ -152,7 +164,7 @@ export class JsonBuffer {
     this.reserve(2 * (end - start));
     const from = this.#memoryOf(source).view;
     const before = this.length;
-    /** The bits that show a byte whose encoding is still to be checked. */
+    // At the first byte that is not ASCII, the whole rest is checked to be UTF-8. This mask finds that byte, and is 0 afterwards.
     let unchecked = HIGH_BITS;
     for (let i = this.#plain(from, start, end); ; i++) {
       i = this.#pairs(from, i, end, unchecked);
@@ -208,6 +220,7 @@ export class JsonBuffer {
 
   /** Returns the bytes written so far, and begins anew. The caller passes them to `reuseMemory` once they are sent. */
   take(): Uint8Array {
+    // A well-filled buffer is given away. A small part is copied, so that a slow client does not hold a large buffer.
     const isFull = this.length > this.#memory.bytes.length * FULL_SHARE;
     const taken = isFull ? this.view() : this.copy();
     if (isFull) this.#memory = NOTHING;
@@ -223,6 +236,7 @@ export class JsonBuffer {
   }
 
   #grow(needed: number): void {
+    // Two spaces have a length once the tables are filled. Every buffer grows before its first write.
     if (PAIR_LENGTHS[0x20_20] === 0) fillPairs();
     const { bytes } = this.#memory;
     this.#memory = takeBuffer(Math.max(needed, 2 * bytes.length));
@@ -239,6 +253,7 @@ export class JsonBuffer {
   #shortDecimal(value: number): void {
     const high = (value / 10_000) | 0;
     const first = high === 0 ? value : high;
+    // `DIGITS` has four digits, so the leading zeros are shifted out: two of them for 42.
     const zeros = first >= 100 ? Number(first < 1000) : 2 + Number(first < 10);
     this.#memory.view.setInt32(this.length | 0, (DIGITS[first] as number) >> (8 * zeros), true);
     this.length += 4 - zeros;

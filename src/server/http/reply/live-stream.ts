@@ -1,6 +1,13 @@
-// A streamed reply that continues until the client disconnects: a tail of a topic or a watch of keys. Its feed gives it a chunk
-// only when the client has taken the last one, so a slow client takes the memory of only one chunk. A client that stops reading
-// is disconnected, and can resume where it was.
+// One client's end of a streamed reply that goes on until the client disconnects: a tail of a topic, or a watch of keys.
+//
+// Its feed (`feed.ts`) gives it a chunk only when the client has taken the last one, so a slow client costs one chunk of memory:
+//
+//   pull   the server asks for bytes: the client is ready, and its feed is told
+//   send   the feed has a chunk: the client is no longer ready
+//   hold   the server has not asked again yet: the chunk counts against the memory for replies, and an alarm is set
+//   pull   the chunk is taken: its memory is released, and the alarm cancelled
+//
+// If the alarm rings first, after `TAIL_STALL_MS`, the client is cut off. It can resume where it was.
 
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
@@ -46,13 +53,14 @@ class LiveStream implements FeedClient {
   readonly #services: Services;
   readonly #scope: Scope;
   readonly #controller: Controller;
+  /** Tells when the client's token has lost the right to read. */
   readonly #permit: Permit;
   #isOpen = true;
   /** The chunk that the client is reading, if no other client has it. */
-  #own: Uint8Array | undefined;
+  #ownChunk: Uint8Array | undefined;
   /** The memory reservation for that chunk, or for the server's copy of a shared one. */
   #held: ReplyReservation | undefined;
-  #cancelStall: (() => void) | undefined;
+  #cancelStallAlarm: (() => void) | undefined;
 
   constructor(services: Services, scope: Scope, controller: Controller, claim: Claim) {
     this.expiresMs = claim.expiresMs ?? Infinity;
@@ -69,8 +77,8 @@ class LiveStream implements FeedClient {
   }
 
   pull(): void {
-    if (this.#own !== undefined) reuseMemory(this.#own);
-    this.#release();
+    if (this.#ownChunk !== undefined) reuseMemory(this.#ownChunk);
+    this.#releaseChunk();
     this.isReady = true;
     this.feed?.onReady(this);
   }
@@ -83,10 +91,10 @@ class LiveStream implements FeedClient {
   hold(chunk: Uint8Array, isOwn: boolean): void {
     if (this.isReady || !this.#isOpen) return;
     const { alarms, replyMemory } = this.#services;
-    this.#own = isOwn ? chunk : undefined;
+    this.#ownChunk = isOwn ? chunk : undefined;
     const bytes = isOwn ? heldBytesOf(chunk) : chunk.length;
     this.#held = replyMemory.hold(this.#scope, bytes, this.#cutOff);
-    this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, this.#cutOff);
+    this.#cancelStallAlarm = alarms.after(limits.TAIL_STALL_MS, this.#cutOff);
   }
 
   end({ last, isCut }: StreamEnd): void {
@@ -106,17 +114,18 @@ class LiveStream implements FeedClient {
     this.#isOpen = false;
     this.#permit.release();
     this.#services.longPolls.countStream(this.#scope, -1);
-    this.#release();
+    this.#releaseChunk();
     this.feed?.remove(this);
     return true;
   }
 
-  #release(): void {
-    this.#cancelStall?.();
+  #releaseChunk(): void {
+    this.#cancelStallAlarm?.();
     this.#held?.release();
-    this.#own = this.#held = this.#cancelStall = undefined;
+    this.#ownChunk = this.#held = this.#cancelStallAlarm = undefined;
   }
 
+  /** Ends the stream of a client that has stalled, or whose memory is needed for other replies. */
   readonly #cutOff = (): void => {
     this.#services.replyMemory.cutOff += 1;
     this.feed?.source.cutOff();

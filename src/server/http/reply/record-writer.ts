@@ -2,6 +2,11 @@
 // or an object for a record:
 //
 //   {"offset":7,"partition":0,"timestamp_ms":1700000000000,"value":"hi","key_b64":"/w==","headers":{"a":"b"}}
+//
+// Here the value was UTF-8, and the key was the byte 0xFF, which is not. A key or a value is first written as text. If that fails,
+// the buffer is set back and it is written as base64. Headers work alike: *plain* ones are written directly, and at the first that
+// is not, all are written again by the slower `writeHeaderMembers`. Headers are plain if their names and values are UTF-8, no value is
+// null, and no name is repeated or begins with a digit.
 
 import { compareBytes } from "../../../base/lib/codecs/bytes.ts";
 import { relieveMemory } from "../../../base/lib/runtime/collector.ts";
@@ -27,12 +32,14 @@ const PARTITION = literalOf(',"partition":');
 const TIMESTAMP = literalOf(',"timestamp_ms":');
 const NULL = literalOf("null");
 const EVENT_TIME = literalOf(',"event_time_ms":');
+/** For a time before 1970: `decimal` writes no sign. */
 const EARLY_EVENT_TIME = literalOf(',"event_time_ms":-');
 const HEADERS = literalOf(',"headers":{');
 const AFTER_NAME = literalOf('":"');
+// The bytes of ASCII characters.
 const QUOTE = 34;
 const COMMA = 44;
-const CLOSE = 125;
+const CLOSING_BRACE = 125;
 const DIGIT_0 = 48;
 const DIGIT_9 = 57;
 
@@ -53,8 +60,9 @@ export class RecordWriter {
   /** The partition of the records that are written next. */
   partition = 0;
   readonly #isBase64: boolean;
-  /** The stored bytes with the headers that are being written, and how many of those are done; -1 if one was not plain. */
+  /** The stored bytes with the headers that are being written. */
   #headerBytes: Uint8Array | undefined;
+  /** How many of these headers are written; -1 if one was not plain. */
   #headerCount = 0;
 
   constructor(encoding: Encoding) {
@@ -71,20 +79,21 @@ export class RecordWriter {
       out.length -= 1;
       out.literal(NULL);
     } else this.#content(VALUE, cursor.bytes, cursor.valueStart, cursor.valueEnd);
+    // -1 stands for no event time, as in Kafka.
     if (cursor.eventTimeMs !== -1) {
       out.literal(cursor.eventTimeMs < 0 ? EARLY_EVENT_TIME : EVENT_TIME);
       out.decimal(Math.abs(cursor.eventTimeMs));
     }
     if (cursor.keyStart >= 0) this.#content(KEY, cursor.bytes, cursor.keyStart, cursor.keyEnd);
     if (cursor.headersStart >= 0 && !this.#plainHeaders(cursor)) this.#anyHeaders(cursor);
-    out.byte(CLOSE);
+    out.byte(CLOSING_BRACE);
   }
 
   /** Writes only the place, the time and the key of the record at the cursor. */
   keyRecord(cursor: RecordCursor): void {
     this.#place(cursor);
     if (cursor.keyStart >= 0) this.#content(KEY, cursor.bytes, cursor.keyStart, cursor.keyEnd);
-    this.out.byte(CLOSE);
+    this.out.byte(CLOSING_BRACE);
   }
 
   /** Appends members, given as JSON text, to the object of the last record written. */
@@ -98,8 +107,10 @@ export class RecordWriter {
     this.out.byte(COMMA);
   }
 
+  /** Opens a record's object with its offset, partition and time. */
   #place({ offset, timestampMs }: RecordCursor): void {
     const { out } = this;
+    // Every reservation includes room for names and numbers.
     out.reserve(0);
     out.literal(OFFSET);
     out.decimal(offset);
@@ -130,11 +141,12 @@ export class RecordWriter {
     this.#headerCount = 0;
     out.literal(HEADERS);
     eachHeader(bytes, headersStart, headersEnd, flags, this.#visitHeader);
-    if (this.#headerCount >= 0) out.byte(CLOSE);
+    if (this.#headerCount >= 0) out.byte(CLOSING_BRACE);
     else out.length = before;
     return this.#headerCount >= 0;
   }
 
+  /** Writes one header. Returns true, which ends the visit, if it is not plain. A field, so that no record allocates a closure. */
   readonly #visitHeader: Parameters<typeof eachHeader>[4] = (nameStart, nameEnd, start, end) => {
     const { out } = this;
     const bytes = this.#headerBytes as Uint8Array;
@@ -151,6 +163,7 @@ export class RecordWriter {
     return false;
   };
 
+  /** Writes headers of any kind, by way of strings. */
   #anyHeaders(cursor: RecordCursor): void {
     const isLong = cursor.headersEnd - cursor.headersStart > LONG_HEADERS_BYTES;
     // About the size of their JSON. A buffer that doubles its way there leaves as much garbage.
@@ -162,7 +175,10 @@ export class RecordWriter {
   }
 }
 
-/** Notes the name of the header at `index`. Returns false if an object might move it, as a number, or merge it with an earlier one. */
+/**
+ * Whether the header at `index` keeps its place when a client parses the headers as an object: JavaScript moves names like `7` to
+ * the front, and merges equal names. Notes the name in `names`, for the headers after it.
+ */
 function keepsPlace(bytes: Uint8Array, start: number, end: number, index: number): boolean {
   const first = bytes[start] as number;
   if (index === PLAIN_HEADERS_MAX || (first >= DIGIT_0 && first <= DIGIT_9)) return false;

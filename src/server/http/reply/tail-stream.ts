@@ -1,4 +1,15 @@
-// Implements a tail: streams the records of one or all partitions of a topic as Server-Sent Events or as lines.
+// The source of a tail: reads the records of one or all partitions of a topic, a chunk at a time, for a feed (`feed.ts`).
+//
+// Its position is the next offset of each partition. Each call of `next` checks that the stream may go on, finds the partitions
+// that have records, and reads one chunk from them (`tail-chunk.ts` writes it). For a topic whose two partitions end at 5 and 8:
+//
+//   offsets   `next` returns                          the id that resumes after it
+//   [3, 8]    records 3 and 4 of partition 0          0:5,1:8, and the topic's origin
+//   [5, 8]    undefined: the feed waits for a record
+//   [5, 8]    the end `closed`, once the topic is closed
+//
+// A *part* is an index in the offsets. In a tail of a topic it equals the partition; a tail of one partition has only part 0.
+// The *origin* in an id names the log and the topic, so that a client cannot resume in another one (`event-ids.ts`).
 
 import { limits } from "../../../base/config/mod.ts";
 import { assert } from "../../../base/lib/assert.ts";
@@ -37,7 +48,7 @@ export interface TailRequest extends TailShape {
   readonly isStrict: boolean | undefined;
   /** Set if the same request would start elsewhere later, because it names no offset. */
   readonly isRelative: boolean;
-  /** Whether the topic must exist. Its reader takes a stream of lines that ends in order for the whole topic. */
+  /** Whether the topic must exist. Such a reader takes an orderly end of lines to mean that it has all records, so others are cut. */
   readonly isExisting?: boolean | undefined;
   /** Whether a tail of the topic looks for its key only in the partition to which that hashes. */
   readonly isHashed?: boolean | undefined;
@@ -51,16 +62,20 @@ export interface TailStart {
   readonly offsets: readonly number[];
 }
 
-/** The limits of a read. What exceeds the piece would be read again, and records grow on their way into it. */
-const OF_ONE = { maxRecords: limits.TAIL_RECORDS_MAX, maxBytes: limits.TAIL_PIECE_BYTES };
-const OF_MANY = {
+/** The limits of a read of one partition. What does not fit the chunk is read again for the next. */
+const READ_OF_ONE = { maxRecords: limits.TAIL_RECORDS_MAX, maxBytes: limits.TAIL_PIECE_BYTES };
+/** Those of a read of several. Records grow as JSON, so these are lower: otherwise the first partitions would fill the chunk. */
+const READ_OF_MANY = {
   maxRecords: limits.TAIL_PIECE_BYTES / 256,
   maxBytes: limits.TAIL_PIECE_BYTES / 2,
 };
 
+/** The first bytes and the keep-alive of a stream of lines. */
 const EMPTY_LINE = Uint8Array.of(10);
 
+/** The reason with which a tail with an end has reached it. */
 const COMPLETE = "complete";
+/** The reason with which a tail has sent the last record of a closed topic. */
 const CLOSED = "closed";
 /** The reason with which a stream ends whose topic is gone, even if another has its name now. */
 export const TOPIC_DELETED = "topic_deleted";
@@ -96,16 +111,19 @@ export class TailSource implements StreamSource {
   readonly #ends: readonly number[] | undefined;
   /** Index in `#offsets` of the partition that the next piece begins with. */
   #turn = 0;
+  /** The parts that had records, but got none into a chunk. */
   readonly #line = new WaitingLine();
+  /** Counts the reads of several partitions, for `#chosen`. */
   #reads = 0;
   /** Whether the last read has found few records of the key. The next one is then large, and in the order of the log. */
   #isSearching = false;
+  /** The partitions whose next records must first be loaded from the bucket. */
   readonly #cold = new ColdPartitions();
   /** Whether an offset was past the end of its partition, when the topic could last be asked. */
   #isPastEnd = false;
-  /** Whether the last look found nothing. The next one then has a turn of its own, that of a wake-up. */
+  /** Whether the last call of `next` found nothing. The next call then follows a wake-up, and has already waited for a turn. */
   #wasAtEnd = false;
-  /** What follows the position in an id, when the topic could last be asked. */
+  /** The origin that follows the position in an id, as of when the topic could last be asked. */
   #origin = "";
   /** The last chunk, until it is counted as traffic. */
   #chunk: TailChunk | undefined;
@@ -128,8 +146,8 @@ export class TailSource implements StreamSource {
 
   get startsWithHello(): boolean {
     const { form, isRelative, key } = this.#request;
-    // The records before the first long id have none, so a client could not say where they are from.
-    // The first record of a key may be far away.
+    // These clients need an id before any record. A relative start would move if they asked again. The first record of a key
+    // may be far away. And with many partitions, only the end of a chunk has an id.
     return form === "events" && (isRelative || key !== undefined || hasLongIds(this.#offsets));
   }
 
@@ -177,7 +195,8 @@ export class TailSource implements StreamSource {
   }
 
   delivered(clients: number): void {
-    const [topic, chunk] = [this.#topic, this.#chunk];
+    const topic = this.#topic;
+    const chunk = this.#chunk;
     this.#chunk = undefined;
     if (topic === undefined || chunk === undefined) return;
     const traffic = this.#services.traffic.of(topic.id);
@@ -249,7 +268,8 @@ export class TailSource implements StreamSource {
         return "removed";
       const offset = this.#offsets[part] as number;
       if (offset >= this.#endOf(part)) continue;
-      // A partition that has left the packs makes room for another, so all are asked before any is passed over.
+      // Only some partitions may load from the bucket at once. Asking frees the place of one that no longer needs it, so all are
+      // asked here before the filter below leaves any out.
       this.#cold.isWaiting(topic, this.#partitionOf(part), offset);
       if (offset < range.nextOffset) parts.push(part);
     }
@@ -285,10 +305,12 @@ export class TailSource implements StreamSource {
     return this.#request.partition ?? part;
   }
 
+  /** Whether only a few records are left to stream, and none of them is in the bucket. */
   #isNearEnd(topic: PinnedTopic, parts: readonly number[]): boolean {
     let records = 0;
     for (const part of parts) {
-      const [partition, offset] = [this.#partitionOf(part), this.#offsets[part] as number];
+      const partition = this.#partitionOf(part);
+      const offset = this.#offsets[part] as number;
       if (topic.isCold(partition, offset)) return false;
       records += topic.partition(partition).nextOffset - offset;
     }
@@ -339,7 +361,10 @@ export class TailSource implements StreamSource {
     return undefined;
   }
 
-  /** @param isUnreadable Whether the next records cannot be read. Lines have no way to say that, but by a cut. */
+  /**
+   * The last bytes of the stream. Events state the reason. Lines cannot, so their connection is cut if records are missing.
+   * @param isUnreadable Whether the next records cannot be read.
+   */
   end(reason: string, isUnreadable = false): StreamEnd {
     if (this.#request.form !== "events") {
       const isEarly =
@@ -382,7 +407,7 @@ export class TailSource implements StreamSource {
     const parts = this.#chosen(readable);
     const offsets = [...this.#offsets];
     const { TAIL_PIECE_BYTES, PAGE_SHARES_MAX } = limits;
-    const usual = parts.length === 1 ? OF_ONE : OF_MANY;
+    const usual = parts.length === 1 ? READ_OF_ONE : READ_OF_MANY;
     const most = this.#isSearching ? this.#services.reading.searchStep() : usual;
     const shares = this.#isSearching ? 1 : Math.min(parts.length, PAGE_SHARES_MAX);
     const reads = parts.map((part) => ({
@@ -413,6 +438,7 @@ export class TailSource implements StreamSource {
       this.#line.update(readable.filter((part) => this.#offsets[part] === offsets[part]));
       this.#chunk = chunk;
       const bytes = chunk.finish();
+      // A chunk that is less than an eighth full shows that the key is rare here.
       this.#isSearching =
         this.#request.key !== undefined && (bytes?.length ?? 0) < TAIL_PIECE_BYTES / 8;
       this.#services.reading.countSent(bytes?.length ?? 0);
@@ -424,7 +450,7 @@ export class TailSource implements StreamSource {
       : take(set);
   }
 
-  /** Every few reads are for the partition that has waited longest. */
+  /** The parts to read now: all readable ones, but every few reads only the one that has waited longest, so that none starves. */
   #chosen(readable: readonly number[]): readonly number[] {
     if (this.#isSearching || readable.length === 1 || ++this.#reads % limits.PAGE_SHARES_MAX !== 0)
       return readable;

@@ -7,7 +7,7 @@
 //   at offset 7, without an id     r/normal/0/mail//7
 //   at offset 8, with the id `a`   r/normal/0/mail/a/8, or else the next key of that stem, such as r/normal/0/mail/a/9
 //
-// Sends with one id can be merged into one run, which stores one outcome. That is why they share the later key.
+// A later send with the same id can run in place of an earlier one. Its outcome then counts for both (`handle.ts`).
 //
 // All waiters share one watch of the keys `r/…`. It only saves time: each waiter also polls, so a failed watch loses nothing.
 

@@ -27,9 +27,15 @@ import type { RefusedFiring } from "./schedules/firings.ts";
  * The fixed cost of each kind of finding. The unit is the work of counting the lag of one group in one partition. These are rough
  * weights: they decide only how long a turn of the monitor takes.
  */
-const COST = { deleted: 1, topic: 1, members: 2, group: 4, queue: 10 } as const;
-/** A topic's finding only adds up numbers, so this many of its partitions cost one unit. */
-const PARTITIONS_PER_COST = 16;
+const COST = {
+  deleted: 1,
+  topic: 1,
+  /** For each partition of a topic, whose finding only adds up numbers. */
+  topicPartition: 1 / 16,
+  members: 2,
+  group: 4,
+  queue: 10,
+} as const;
 
 /** A topic. `written` counts the records that the log ever had of it; undefined for a rocket topic. */
 export interface TopicFinding {
@@ -142,7 +148,7 @@ export class Survey {
       let bytes = 0;
       for (let at = 0; at < partitions; at++) bytes += storedBytesOf(topic, at);
       const heldBy = this.#heldBy(topic);
-      const cost = COST.topic + Math.floor(partitions / PARTITIONS_PER_COST);
+      const cost = COST.topic + Math.floor(partitions * COST.topicPartition);
       const refused = this.broker.firings.refusedIn(topic);
       yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, refused, cost };
       // Only the leader knows the offsets of a rocket topic.

@@ -1,5 +1,5 @@
 // Measures the processor time of joins, of a sum by key and of a group in SQL, and the peak memory of their query process. Several binaries take turns.
-// Usage: bun bench/queries.ts [--binaries dist/ayder-linux-x64,dist/ayder-0.9.0] [--records 200000,2000000] [--rounds 3] [--only sum]
+// Usage: bun bench/queries.ts [--binaries dist/ayder-linux-x64,dist/ayder-0.10.0] [--records 200000,2000000] [--rounds 3] [--only sum]
 
 import { readdirSync, rmSync } from "node:fs";
 import { parseArgs } from "node:util";

@@ -116,6 +116,13 @@ export const DIFFERENCES: readonly Difference[] = [
     lines: ["`ayder topics create` exits with 1"],
     edits: [['said("--ttl is not applied")', '{ ...said("--ttl is not applied"), code: 1 }']],
   },
+  {
+    file: REST,
+    edited: "test/suites/http/members.ts",
+    test: "are refused what they cannot do",
+    lines: ["A member's consume no longer knows `held`"],
+    edits: [['held=all")).parameter).toBe("held")', 'paused=all")).parameter).toBe("paused")']],
+  },
 ];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */

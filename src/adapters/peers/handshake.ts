@@ -19,11 +19,11 @@ import type { ClusterKey, SessionKeys, Side } from "./keys.ts";
 export const VERSIONS: VersionRange = { minimum: 1, maximum: 1 };
 
 /** The oldest release that this one talks to: the previous minor release. */
-export const OLDEST_PEER = "0.9.0";
+export const OLDEST_PEER = "0.10.0";
 
 /** Why a peer is refused as too old, and what to do. */
 const tooOld = ({ version = "a release", featureLevel }: Hello): string =>
-  `It runs ${version} with feature level ${featureLevel}, and this node needs ${OLDEST_PEER} or later with level ${FEATURE_LEVEL_MIN} or higher. Either roll all nodes to ${OLDEST_PEER} and unset RF_FEATURE_LEVEL_MAX until the level is ${FEATURE_LEVEL_MIN}, or stop all nodes, upgrade them, and start them`;
+  `It runs ${version} with feature level ${featureLevel}, and this node needs ${OLDEST_PEER} or later with level ${FEATURE_LEVEL_MIN} or higher. Either roll all nodes to ${OLDEST_PEER} by the steps of that release, or stop all nodes, upgrade them, and start them`;
 
 /** A node that has no cluster yet names no version. It connects again when it has one. */
 const isTooOld = ({ version = OLDEST_PEER, featureLevel }: Hello): boolean =>

@@ -10,8 +10,6 @@ export interface RelayedRequest {
   /** The request without its header, in base64. */
   readonly body: string;
   readonly rights: Rights;
-  /** It has no effect, but 0.9.0 drops a request without it. */
-  readonly access: "read";
 }
 
 /** A control message of the relay. A reply is in base64, and missing if the node has declined the request. */

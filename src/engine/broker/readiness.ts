@@ -28,7 +28,7 @@ export function servesStale({ gate, isRemoved, leaderChange, raft, state }: Repl
 /** Why a node is not ready, as a machine-readable code; empty if it is. */
 export function whyNotReady(replica: Replica): string {
   if (replica.isReady) return whyStale(replica) || whyLeftBehind(replica);
-  const { appliedIndex, gate, isRemoved, raft, state, wasMember } = replica;
+  const { appliedIndex, gate, isRemoved, raft, wasMember } = replica;
   if (gate.isStopping) return "stopping";
   if (isRemoved && wasMember) return "removed";
   // A new node does not count as a cluster member until it has replayed the log up to the entry that adds it.
@@ -36,9 +36,5 @@ export function whyNotReady(replica: Replica): string {
   // This node has lost data, and only a leader can re-sync it. If a majority of the nodes has lost its data, no leader will ever be elected.
   if (raft.isFenced) return raft.leaderId === undefined ? "waits_for_majority" : "repairing";
   if (raft.leaderId === undefined) return "no_leader";
-  // A leader of 0.9.0 keeps a low level while any member is absent or older. Later ones raise it at once.
-  const isOldLeader = replica.settings.levelOf(raft.leaderId) === FEATURE_LEVEL_MIN;
-  const isCaughtUp = raft.leaderId !== raft.nodeId && raft.terms.at(appliedIndex) === raft.term;
-  const isHeldLow = isOldLeader && isCaughtUp && state.featureLevel < FEATURE_LEVEL_MIN;
-  return isHeldLow ? "level_too_low" : "replaying";
+  return "replaying";
 }

@@ -39,7 +39,7 @@ export interface PeerHello extends Standing {
    * date: the old connection carries acknowledgements during the handshake.
    */
   readonly isRenewal?: boolean | undefined;
-  /** Version of the node's program, such as `0.9.0`. */
+  /** Version of the node's program, such as `0.10.0`. */
   readonly version?: string | undefined;
   /** SHA-256 fingerprint of the certificate that the node shows to HTTP clients; undefined without TLS. */
   readonly httpCertificate?: string | undefined;

@@ -116,66 +116,10 @@ export const MANUAL: readonly Page[] = [
   entry("reference/glossary", "Glossary", glossary),
 ];
 
-/** The paths of release 0.9.0, each with the page that has its subject. Its nodes link to them, and scripts use their names. */
-const FORMER_PATHS: Readonly<Record<string, string>> = {
-  "concepts/celery": "integrations/celery",
-  "concepts/comparison": "start/comparison",
-  "concepts/durability": "guides/durability",
-  "concepts/engines": "integrations/engines",
-  "concepts/how-to": "start/how-to",
-  "concepts/import": "guides/import",
-  "concepts/javascript": "integrations/javascript",
-  "concepts/kafka": "integrations/kafka",
-  "concepts/keys": "guides/keys",
-  "concepts/model": "start/model",
-  "concepts/moving": "integrations/kafka",
-  "concepts/other-languages": "integrations/other-languages",
-  "concepts/outbox": "integrations/outbox",
-  "concepts/performance": "start/comparison",
-  "concepts/python": "integrations/python",
-  "concepts/queries": "guides/queries",
-  "concepts/queues": "guides/queues",
-  "concepts/senders": "integrations/senders",
-  "concepts/sql": "guides/sql",
-  "concepts/start": "start/tutorial",
-  "concepts/tasks": "guides/tasks",
-  "concepts/testing": "guides/testing",
-  "concepts/topics": "guides/topics",
-  "concepts/transactions": "guides/transactions",
-  "concepts/webhooks": "guides/webhooks",
-  "concepts/workers": "guides/workers",
-  "operating/bucket": "operating/backup",
-  "operating/logins": "operating/security",
-  "operating/production": "operating/deploy",
-  "operating/proxy": "operating/deploy",
-  "operating/space": "operating/sizing",
-  "reference/access-rules": "operating/security",
-  "reference/alerts": "operating/monitoring",
-  "reference/celery-rules": "integrations/celery",
-  "reference/chart": "operating/kubernetes",
-  "reference/cluster-rules": "operating/cluster",
-  "reference/crash-test": "operating/prove",
-  "reference/damage": "operating/recovery",
-  "reference/deployment": "operating/deploy",
-  "reference/file-formats": "guides/import",
-  "reference/javascript-api": "integrations/javascript",
-  "reference/kafka-differences": "integrations/kafka",
-  "reference/python-api": "integrations/python",
-  "reference/queue-rules": "guides/queues",
-  "reference/sql-dialect": "guides/sql",
-  "reference/storage": "operating/backup",
-  "reference/task-rules": "guides/tasks",
-  "reference/topic-rules": "guides/topics",
-  "reference/webhook-rules": "guides/webhooks",
-};
-
-/** The pages by their present and former paths. */
-export const PAGES_BY_PATH: ReadonlyMap<string, Page> = new Map([
-  ...MANUAL.map((page) => [page.path, page] as const),
-  ...Object.entries(FORMER_PATHS).flatMap(([former, present]) =>
-    MANUAL.filter(({ path }) => path === present).map((page) => [former, page] as const),
-  ),
-]);
+/** The pages by their paths. */
+export const PAGES_BY_PATH: ReadonlyMap<string, Page> = new Map(
+  MANUAL.map((page) => [page.path, page]),
+);
 
 /** The pages by the names that `ayder docs` takes. */
 export const PAGES_BY_NAME: ReadonlyMap<string, Page> = new Map(

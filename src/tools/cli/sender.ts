@@ -2,7 +2,6 @@
 // transaction at a time, and fills the next one meanwhile. A later run of the command continues from the progress that each
 // transaction puts into the marks, or else from the offsets that the records must get.
 
-import { FatalError } from "../../base/lib/fatal.ts";
 import { type CopiedRecord, headerBytes, plainOf } from "../../base/model/header-list.ts";
 import { putRecord, recordSize } from "../../base/model/record.ts";
 import { RUN_RECORDS_MAX, TRANSACTION_PARTS_MAX } from "../../base/model/transaction.ts";
@@ -16,8 +15,6 @@ import { headersFor } from "./record-head.ts";
 const BATCH_CHARS_MAX = 256 << 10;
 /** The JSON of a part besides its topic and its records. */
 const PART_CHARS = 96;
-
-const OLD_NODE = "The leader runs 0.9.0: upgrade it, or use the command line of that release";
 
 /** A record on its way into a partition. */
 export interface Outgoing extends CopiedRecord {
@@ -204,10 +201,7 @@ export class Sender<Sent extends Outgoing> {
       try {
         return void (await write());
       } catch (error) {
-        const { failed, failed_record: at = 0, message } = refusalOf(error);
-        // A node that does not know runs misses their value.
-        if (runs.length > 0 && /^Specify a value/.test(String(message)))
-          throw new FatalError("check_failed", OLD_NODE);
+        const { failed, failed_record: at = 0 } = refusalOf(error);
         const records = runs.flat();
         const run = runs[Number((failed as Fields | undefined)?.["produce"])];
         // The refusal of a whole request names no part, and that of a part with one record names no record.

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { type RunningNode, runCommand, startNode } from "../../support/process/node.ts";
 import { startRelay } from "../../support/process/relay.ts";
-import { releaseOf } from "../../support/process/releases.ts";
 
 const directory = temporaryDirectory();
 const dataDir = join(directory.path, "data");
@@ -124,14 +123,4 @@ test("a restore stores nothing behind the record of another writer", async () =>
 
   expect(err).toContain("another client writes to it");
   expect(await valuesOf("shared")).toEqual(["{}"]);
-});
-
-const { program, isBuilt } = releaseOf("0.9.0");
-
-test.if(isBuilt)("a node of 0.9.0 is named as too old", async () => {
-  await using old = await startNode({ program, dataDir: join(directory.path, "old") });
-
-  const { err } = await runCommand(["import", "old", await fileOf([{ a: 1 }]), "--url", old.url]);
-
-  expect(err).toContain("The leader runs 0.9.0");
 });

@@ -85,13 +85,82 @@ async function readData(url: string): Promise<void> {
   await ask(url, "/kv/config/kept");
 }
 
+/** Names that a release has and this version lacks, for an accepted reason. */
+interface Dropped {
+  /** The last release that has them. */
+  readonly until: string;
+  readonly names: RegExp;
+  readonly reason: string;
+}
+
+const DROPPED_FROM_HTTP: readonly Dropped[] = [
+  {
+    until: "0.9.0",
+    names: /^(post|put|delete) \S+ query strict\b/,
+    reason: "Every change is strict, and takes the parameter without listing it.",
+  },
+  {
+    until: "0.9.0",
+    names: /\/ingest reply .*\.differs$/,
+    reason: "Ingest refuses a repeat that differs.",
+  },
+  {
+    until: "0.9.0",
+    names: /=upgrade_pending$/,
+    reason: "No node is at a level at which it would answer so.",
+  },
+  {
+    until: "0.9.0",
+    names: /\/sql reply .*\.warnings/,
+    reason: "SQL has errors in place of its optional warnings.",
+  },
+  {
+    until: "0.9.0",
+    names: / query headers$/,
+    reason: "Still taken, but not listed: generated code has a variable of that name.",
+  },
+  {
+    until: "0.9.0",
+    names: /^(?!post \/broker\/txn).* header Idempotency-Key$/,
+    reason: "Still taken, but not listed: generated code gives it the name of `idempotency_key`.",
+  },
+  {
+    until: "0.9.0",
+    names: / body application\/octet-stream \$$/,
+    reason: "Still taken, but not listed: beside JSON, a generated client could send neither.",
+  },
+  {
+    until: "0.9.0",
+    names: /-(ndjson|encoded) body (application\/json|text\/plain) \$$/,
+    reason: "Still taken, but not listed: generated code would send the body as one JSON string.",
+  },
+  {
+    until: "0.9.0",
+    names: /\.protocol=/,
+    reason: "Still sent, but its words are not listed, because they break generated clients.",
+  },
+  {
+    until: "0.10.0",
+    names: /^get \/broker\/consume\/\S+ query held$/,
+    reason: "It had no effect, and only the clients of 0.9.0 and earlier send it.",
+  },
+];
+
+const DROPPED_FROM_COMMANDS: readonly Dropped[] = [
+  { until: "0.9.0", names: /^RF_COMPAT$/, reason: "A node refuses that setting by name." },
+];
+
+/** The names of a release that this version must still have. */
+function keptOf(names: readonly string[], version: string, dropped: readonly Dropped[]): string[] {
+  const excused = dropped.filter(({ until }) => Bun.semver.order(version, until) <= 0);
+  return names.filter((name) => !excused.some((one) => one.names.test(name)));
+}
+
 /** Listing them starts the program once for each command, so all releases share the list. */
 let currentCommands: ReturnType<typeof commandNames> | undefined;
 
 for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
   describe.if(release.isBuilt)(`release ${release.version}`, () => {
-    /** Release 0.10.0 has dropped some names, so only its predecessors are excused for them. */
-    const isOld = Bun.semver.order(release.version, "0.10.0") < 0;
     let folder: string;
     let clean: () => void;
     let names: Readonly<Record<"http" | "metrics", readonly string[]>>;
@@ -128,14 +197,8 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
     }
 
     test("every route, parameter, body member and reply field still exists", async () => {
-      // Every change is strict, and takes the parameter without listing it. Ingest refuses a repeat that differs.
-      // No node is at a level at which it would answer `upgrade_pending`. SQL has errors in place of its optional warnings.
-      const dropped =
-        /^(post|put|delete) \S+ query strict\b|\/ingest reply .*\.differs$|=upgrade_pending$|\/sql reply .*\.warnings/;
+      // What the document no longer lists must still work.
       await ask(current.url, "/broker/retention?strict=1", { topic: "*", ttl_ms: 0 });
-      // The node still takes and sends these. The document leaves them out, because they break generated clients.
-      const unlisted =
-        / query headers$|^(?!post \/broker\/txn).* header Idempotency-Key$| body application\/octet-stream \$$|-(ndjson|encoded) body (application\/json|text\/plain) \$$|\.protocol=/;
       const headers = {
         authorization: "Bearer dev",
         "content-type": "application/octet-stream",
@@ -147,7 +210,7 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
         expect(await reply.json()).toMatchObject({ offset: 0, duplicate });
       }
       expectAll(
-        names.http.filter((name) => !(isOld && (dropped.test(name) || unlisted.test(name)))),
+        keptOf(names.http, release.version, DROPPED_FROM_HTTP),
         await httpNames(current.url),
         "post /broker/commit body application/json $.group",
       );
@@ -163,11 +226,13 @@ for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
     });
 
     test("every setting, command and flag still exists", async () => {
-      // A node refuses that setting by name. The names of the manual's pages are no interface.
-      const dropped = isOld ? /^RF_COMPAT$|^ayder docs \w/ : /^ayder docs \w/;
+      // The names of the manual's pages are no interface.
+      const before = (await commandNames(release.program)).filter(
+        (name) => !/^ayder docs \w/.test(name),
+      );
       currentCommands ??= commandNames(program);
       expectAll(
-        (await commandNames(release.program)).filter((name) => !dropped.test(name)),
+        keptOf(before, release.version, DROPPED_FROM_COMMANDS),
         await currentCommands,
         "ayder restore --node-id",
       );

@@ -1,6 +1,7 @@
 // Upgrades from the previous release and back, node by node under load. `test/build-previous.sh` builds the required binaries.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { OLDEST_PEER } from "../../../src/adapters/peers/handshake.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { Ayder, type Message } from "../../../src/client/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
@@ -187,16 +188,15 @@ for (const release of RELEASES)
       expect(again.isAlive()).toBe(true);
     },
   );
-// Later releases cannot be pinned below level 8.
+
 for (const { version, program, isBuilt, featureLevel } of RELEASES)
-  test.if(isBuilt && featureLevel <= 8)(
-    `a node refuses the peers of ${version} below level 8 or 0.9.0, and names both ways`,
+  test.if(isBuilt && Bun.semver.order(version, OLDEST_PEER) < 0)(
+    `a node refuses the peers of ${version}, and names both ways`,
     async () => {
       await using cluster = await makeCluster();
-      const pinned = version === "0.9.0" ? { RF_FEATURE_LEVEL_MAX: "7" } : {};
       for (const node of cluster.nodes) {
         node.program = program;
-        node.start(pinned);
+        node.start();
       }
       await cluster.ready();
       const node = await cluster.follower();
@@ -207,9 +207,9 @@ for (const { version, program, isBuilt, featureLevel } of RELEASES)
       const { detail } = await node.line("peer_refused");
 
       expect(detail).toContain(
-        `level ${Math.min(featureLevel, pinned.RF_FEATURE_LEVEL_MAX ?? 8)},`,
+        `level ${featureLevel}, and this node needs ${OLDEST_PEER} or later`,
       );
-      expect(detail).toMatch(/roll all nodes to 0\.9\.0 .* or stop all nodes, upgrade them/);
+      expect(detail).toMatch(/roll all nodes to \S+ .* or stop all nodes, upgrade them/);
       expect((await node.ask("/ready")).status).toBe(503);
     },
   );

@@ -32,7 +32,7 @@ async function http({ url }: Leader, path: string, body?: object) {
 }
 
 const page = (leader: Leader, member: string) =>
-  http(leader, `/broker/consume/t/h?member=${member}&session_ms=${SESSION_MS}&held=none&limit=1`);
+  http(leader, `/broker/consume/t/h?member=${member}&session_ms=${SESSION_MS}&limit=1`);
 
 /** Forms the Kafka group `g` and the HTTP group `h`, each with one member that has both partitions of `t`. */
 async function form(first: Leader) {

@@ -69,7 +69,7 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   sql: ["select * from a"],
   since: ["1s", "2023-11-14T22:13Z"],
   offsets: ["0:0", "0:1,1:0", "00:999999999999999"],
-  held: ["0", "0,1"],
+  paused: ["0", "0,1"],
   headers: ['{"h":"v"}'],
   keyb64: ["aw==", "aw", "/w=="],
   valueb64: ["", "MQ==", "/w=="],

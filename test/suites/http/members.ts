@@ -113,7 +113,7 @@ export function memberTests(client: () => ContractClient): void {
       await client().call("PUT", `/broker/groups/${topic}/q`, { body: '{"mode":"queue"}' });
 
       expect((await read("a", "&offset=0")).parameter).toBe("member");
-      expect((await read("a", "&held=all")).parameter).toBe("held");
+      expect((await read("a", "&paused=all")).parameter).toBe("paused");
       await client().refused(
         client().get(`/broker/consume/${topic}/q?member=a`),
         "wrong_group_mode",

@@ -50,7 +50,7 @@ export interface UploadReport {
 /** What the leader tells a follower that is behind about its log. */
 export interface Outlook {
   readonly kind: "outlook";
-  /** Its feature level. Only 0.9.0 reads it. */
+  /** Its feature level. Nothing uses it, but 0.10.0 drops a message without it. */
   readonly level: number;
   /** What its segments and archives occupy. */
   readonly bytes: number;

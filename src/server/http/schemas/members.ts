@@ -39,7 +39,6 @@ export const joining = {
     limits.SESSION_MS_MAX,
     "Milliseconds after the reply at which a member that has not called again loses its partitions. Default 30000.",
   ),
-  held: partitionList("A list of partitions, or `none`. It is accepted, and has no effect."),
   paused: partitionList("Partitions of which the member wants no records now. It keeps them."),
 };
 

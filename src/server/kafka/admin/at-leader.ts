@@ -139,7 +139,7 @@ async function askLeader(
   let reply: string | undefined;
   let isSent = false;
   await call.serving.longPolls.pause(call.signal, waitMs, (wake) => {
-    const request = { ...asked, rights: grant.rights, access: "read" as const };
+    const request = { ...asked, rights: grant.rights };
     const cancel = broker.relay.ask(request, (answer) => {
       reply = answer;
       wake();

@@ -306,7 +306,7 @@ export const CLIENT_COMMANDS = {
     summary:
       "Name a cluster as the owner of a folder in its bucket, so that it uploads and deletes there again.",
     details:
-      "Use it when the cluster reports that it is fenced, or that the owner of a folder is unclear (ayder docs bucket). If that would harm another cluster or discard a backup, the command says how and changes nothing.",
+      "Use it when the cluster reports that it is fenced, or that the owner of a folder is unclear (ayder docs backup). If that would harm another cluster or discard a backup, the command says how and changes nothing.",
     arguments: [
       {
         name: "folder",

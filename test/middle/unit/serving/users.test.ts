@@ -550,7 +550,7 @@ describe("the log", () => {
     await send(secretOf("root"), "POST", "/broker/topics/a.t/produce", {});
     const { rights } = node.serving.authority.ofUser("a")!;
     const body = Buffer.from("000000010003612e7400001000", "hex").toString("base64");
-    await serveRelayed(node.serving, { key: 20, version: 0, body, rights, access: "read" });
+    await serveRelayed(node.serving, { key: 20, version: 0, body, rights });
     await node.stop();
 
     expect(lines.filter(({ component }) => component === "access")).toMatchObject([

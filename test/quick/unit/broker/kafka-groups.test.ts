@@ -168,7 +168,6 @@ test("members of both kinds share one limit, and the bytes of Kafka's members ar
       group,
       member: "w",
       sessionMs: 30_000,
-      held: undefined,
     });
   const large = (bytes: number) => ({
     protocolType: "connect",

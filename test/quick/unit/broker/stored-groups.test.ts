@@ -72,7 +72,7 @@ function form(waiter: Waiter, broker: Broker, id: string, fields?: Partial<JoinR
 
 /** Asks for a page as an HTTP member of the group `h`. */
 function ask({ groupMembers }: Broker, topicId: number, member: string) {
-  const joining = { topicId, group: "h", member, sessionMs: SESSION_MS, held: [] };
+  const joining = { topicId, group: "h", member, sessionMs: SESSION_MS };
   const share = groupMembers.assignment(granted(groupMembers.join(joining)), joining, 0)!;
   return { ...share, confirmed: groupMembers.confirm(joining)! };
 }

@@ -1,7 +1,7 @@
-// The manual's index lists every page, and the paths of the last release still lead to their subjects.
+// The manual's index lists every page.
 
 import { expect, test } from "bun:test";
-import { MANUAL, PAGES_BY_NAME, page } from "../../../../src/server/manual/mod.ts";
+import { MANUAL } from "../../../../src/server/manual/mod.ts";
 
 test("the index links to every page, and nodes serve every page but those on the design", async () => {
   const index = await Bun.file("docs/README.md").text();
@@ -15,13 +15,4 @@ test("the index links to every page, and nodes serve every page but those on the
       .map((file) => `docs/${file}`)
       .sort(),
   );
-});
-
-test.each([
-  ["concepts/queues", "queues", "redrive-dead-letters"],
-  ["operating/space", "space", "disk-full"],
-  ["reference/cluster-rules", "cluster-rules", "clocks-and-clock-skew"],
-])("the former path %s and the name %s lead to their subject", (path, name, id) => {
-  expect(page(path)).toContain(` id="${id}"`);
-  expect(page(PAGES_BY_NAME.get(name)?.path ?? "")).toBe(page(path));
 });

@@ -92,9 +92,9 @@ test("with TLS, neither proofs of the secret nor authentication tags are used", 
 
 test.each([
   ["0.8.0", 8, true],
-  ["0.9.0", 7, true],
+  ["0.10.0", 7, true],
   [undefined, 0, true],
-  ["0.9.0", 8, false],
+  ["0.9.0", 8, true],
   ["0.10.0", 8, false],
   ["0.11.0-rc.1", 12, false],
   ["1.0.0", 20, false],
@@ -102,7 +102,7 @@ test.each([
   [undefined, 8, false],
 ])("a peer of %s with level %d is too old: %p", (version, featureLevel, isTooOld) => {
   const old = (id) => ({ me: { ...helloOf(id), version, featureLevel } });
-  const detail = expect.stringMatching(/roll all nodes to 0.9.0 and unset .* or stop all nodes/);
+  const detail = expect.stringMatching(/roll all nodes to 0.10.0 .* or stop all nodes/);
   const expected = isTooOld ? { reason: "other_version", detail } : { kind: "done" };
 
   expect(meet(old("dialler"), {}).listener).toMatchObject(expected);
@@ -115,7 +115,10 @@ test.each([
 test("the oldest peer is the previous minor release", () => {
   const [major, minor] = version.split(".");
   const earlier = RELEASES.findLast((one) => !one.version.startsWith(`${major}.${minor}.`));
-  expect(OLDEST_PEER).toBe(earlier.version.replace(/\d+$/, "0"));
+  // After a release, the program keeps its version while it becomes the next patch or the next minor release.
+  const isReleased = RELEASES.some((one) => one.version === version);
+  const allowed = [earlier.version, ...(isReleased ? [version] : [])];
+  expect(allowed.map((one) => one.replace(/\d+$/, "0"))).toContain(OLDEST_PEER);
 });
 
 const range = (minimum: number, maximum: number) => ({ versions: { minimum, maximum } });

@@ -1,6 +1,5 @@
 // Months of a shop on three nodes with a bucket. Each night all nodes restart with a clock that is a day further ahead.
-// Settings that count time keep their defaults, except the backup window, and the expiry that a shop with throwaway groups needs.
-// `DAYS=365` runs a year.
+// Settings that count time keep their defaults, except the backup window. `DAYS=365` runs a year.
 
 import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
@@ -96,13 +95,7 @@ test.if(canRun)(
     const brokers = freePorts("127.0.0.1", 3).map((port) => `127.0.0.1:${port}`);
     const env = { ...place.env, ...SMALL_SEGMENTS, RF_BUCKET_ENDPOINT: proxy.url.origin };
     await using cluster = await makeCluster({
-      env: {
-        ...env,
-        RF_LOCAL_BYTES: "3MiB",
-        RF_BACKUP_KEEP_MS: "6000",
-        RF_GROUP_IDLE_MS: "30d",
-        RF_HTTP_THREADS: "0",
-      },
+      env: { ...env, RF_LOCAL_BYTES: "3MiB", RF_BACKUP_KEEP_MS: "6000", RF_HTTP_THREADS: "0" },
       envOf: (node) => ({ RF_KAFKA_ADDR: brokers[node] }),
     });
     const days = [];

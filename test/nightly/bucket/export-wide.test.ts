@@ -2,8 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import type { Partition } from "../../../src/server/http/schemas/reply-types.ts";
 import { Connection } from "../../../src/tools/cli/connection.ts";
-import { type Partition, TopicReader } from "../../../src/tools/cli/parquet/reader.ts";
+import { TopicReader } from "../../../src/tools/cli/parquet/reader.ts";
 import { TopicOrigin } from "../../../src/tools/cli/topic-origin.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { entriesWithRecords } from "../../support/process/data-directory.ts";

@@ -437,7 +437,7 @@ export class Transactors {
     const fields = { topicId, partition, ...body, producerId, epoch, sequence };
     const send = async (broker: Broker): Promise<Answer> => {
       const batch: EncodedBatch = { ...emptyEncodedBatch(), ...fields };
-      const decided = broker.kafkaTransactions.admit(sender, batch, 0);
+      const decided = broker.kafkaTransactions.admit(sender, batch);
       if (decided instanceof Promise) return decided;
       const { promise, resolve } = Promise.withResolvers<Answer>();
       const waiter = TRANSACTION_WAITERS - this.#waiters.push(resolve) + 1;

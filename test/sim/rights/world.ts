@@ -186,7 +186,7 @@ class World {
     const { producerId, epoch } = run;
     const batch = { ...emptyEncodedBatch(), ...place, producerId, epoch, body: BODY, count: 1 };
     const isBlocked = this.#runs.some(({ open }) => open.has(topic) && !mayWrite(grant, open));
-    const decided = broker.kafkaTransactions.admit(this.#senderOf(grant, run), batch, 0);
+    const decided = broker.kafkaTransactions.admit(this.#senderOf(grant, run), batch);
     const waiter = (1 << 20) + ++this.#serial;
     const error =
       decided === undefined

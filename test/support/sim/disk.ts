@@ -72,6 +72,7 @@ class SimHandle implements DiskFile {
 /** A simulated disk that implements the `Disk` interface in memory. */
 export class SimDisk implements MeasuredDisk {
   readonly kind = "simulated";
+  readonly mapped = undefined;
   readonly files: SimDirectory;
   readonly syncLatencyUs = new Histogram(SYNC_LATENCY_BOUNDS_US);
   appends = 0;
@@ -322,10 +323,12 @@ export class SimDisk implements MeasuredDisk {
 
   #completeJob(queue: DiskQueue): void {
     const at = this.#jobs.findIndex(({ job }) => diskQueueOf(job) === queue);
-    const [{ job, token }] = this.#jobs.splice(at, 1);
+    const [next] = this.#jobs.splice(at, 1);
+    assert(next !== undefined, "The queue has no job");
+    const { job, token } = next;
     // A job is one step here, while real queues overlap. So no two queues may write one small file.
     this.files.onWrite = (name) => {
-      const owner = { state: "state", manifest: "log", meta: "log" }[name.split(".")[0]];
+      const owner = { state: "state", manifest: "log", meta: "log" }[name.split(".")[0] ?? ""];
       assert((owner ?? queue) === queue, `The queue ${queue} writes ${name}`);
     };
     try {

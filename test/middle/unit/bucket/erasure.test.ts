@@ -151,7 +151,7 @@ describe("a pack that is partly alive", () => {
     const { node, store, topic } = packedNode();
     const before = packKeys(store);
     // This leaves directories and tables of the replaced objects in the cache.
-    node.texts(topic, 1, 0, 1);
+    node.values(topic, 1, 0, 1);
     deleteBefore(node, 100);
     runFor(node, KEEP_MS - 1000);
     expect(packKeys(store)).toEqual(expect.arrayContaining(before));

@@ -5,16 +5,17 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { Webhook } from "standardwebhooks";
-import { Hold, type WireJob } from "../../../../src/client/job.ts";
+import { Hold } from "../../../../src/client/job.ts";
 import { type DeliverOptions, deliver } from "../../../../src/client/mod.ts";
 import { addressGuard } from "../../../../src/client/webhooks/addresses.ts";
+import type { LeasedJob } from "../../../../src/server/http/schemas/reply-types.ts";
 import { makeAuthority } from "../../../support/certificates/authority.ts";
 
 const secretOf = (text: string): string => `whsec_${btoa(text.repeat(8))}`;
 const [SECRET, OTHER] = [secretOf("one"), secretOf("other")];
 const BODY = Buffer.from([0xff, 0, 13, 10, 0xc3]);
 
-const holdOf = (wire: Partial<WireJob> = {}, topic = "t", group = "g"): Hold => {
+const holdOf = (wire: Partial<LeasedJob> = {}, topic = "t", group = "g"): Hold => {
   const record = { partition: 0, offset: 7, timestamp_ms: 5, value_b64: BODY.toBase64() };
   return new Hold(topic, group, { ...record, lease: "a", attempt: 1, ...wire }, 0);
 };

@@ -22,6 +22,8 @@ export async function openShop(ayder) {
   await post(ayder, "/broker/retention", { ttl_ms: WEEK_MS });
   for (const name of ["orders", "payments"]) await ayder.topics.create(name, { partitions: 3 });
   await ayder.topics.create("stock", { partitions: 1, settings: { "cleanup.policy": "compact" } });
+  await ayder.topics.create("greeting", { partitions: 1 });
+  await ayder.produce("greeting", "hello");
   await ayder.tasks("mail").setup();
   await ayder.topics.create("shop.dead", { partitions: 1, ttlMs: WEEK_MS });
   await post(ayder, "/broker/retention", { topic: "mail.dead", ttl_ms: WEEK_MS });
@@ -115,7 +117,18 @@ export async function httpDay({ ayder, day, nowMs }) {
     for (let n = 0; n < 50; n++)
       txn.schedule("payments", `remind-${day}-${n}`, { at: nowMs + DAY_MS / 2, value: "due" });
     txn.commit({ topic: "orders", group: `report-${day}`, offsets: { 0: 0 } });
+    // This group has read all of a topic that retention empties, so the node deletes it by itself.
+    txn.commit({ topic: "greeting", group: `greeter-${day}`, offsets: { 0: 0 } });
   });
+  // That one has unread records, so the shop must delete it.
+  if (day > 1)
+    await ayder.cluster
+      .text({
+        method: "DELETE",
+        path: `/broker/groups/orders/report-${day - 1}`,
+        isRepeatable: true,
+      })
+      .catch((error) => expect(error.code).toBe("not_found"));
   await ayder.queues.put(`import-${day}`, "load", { leaseMs: 3000 });
   await times(50, (n) =>
     ayder.produce(`import-${day}`, orderOf(day, n), { idempotencyKey: `${n}` }),

@@ -11,7 +11,10 @@
 //   right 118   stays, for left 120
 //
 // Every pair is returned when its left record is closed. Closing a right record gives a row only in an outer join, if it has
-// had no partner. `PageEnd` can stop a sweep at any row.
+// had no partner.
+//
+// `PageEnd` can stop a sweep at any row. The left record among whose rows a page ends is its *cut*, and the next page begins with
+// it. A record is *old* if an earlier round of a live join has read it. `join-page.ts` has examples of both.
 
 import type { Refusal } from "../../base/model/errors.ts";
 import { equals, type Fields, keyText, type Mark, type Value } from "./compare.ts";
@@ -57,6 +60,9 @@ interface Join {
   futureFloorMs(side: Side): number;
 }
 
+/** What a sweep has done with a left record. After `stop`, it keeps that record and all later ones. */
+type Visit = "closed" | "keep" | "stop";
+
 /** The sweeps of one join, or of one page of it. */
 export class Sweep {
   rows = 0;
@@ -100,26 +106,28 @@ export class Sweep {
     const futureMs = this.#join.futureFloorMs(right);
     const keepsOrder = this.#keepsOrder(left);
     if (this.#index?.isOf(right.held) === false) this.#index = undefined;
-    // With `one_to_one` the earlier of two records with one key chooses first.
-    const waiting = new Set<Mark | undefined>();
-    end.checkCut(left.held);
-    let isStopped = false;
-    left.held = left.held.filter((member) => {
-      isStopped ||= end.room.left === 0 || end.isFull(this.rows);
-      if (isStopped || end.defers(member)) return true;
+    /** The keys of the records that stay open. With `one_to_one`, the earlier of two records with one key chooses first. */
+    const openKeys = new Set<Mark | undefined>();
+    const visit = (member: Member): Visit => {
+      if (end.room.left === 0 || end.isFull(this.rows)) return "stop";
+      if (end.defers(member)) return "keep";
       const lastMs = member.timeMs + sizeMs;
-      if (lastMs >= floorMs || (waiting.size > 0 && waiting.has(member.mark))) {
-        isStopped = keepsOrder;
-        if (dedupe === "one_to_one") waiting.add(member.mark);
-        return true;
+      if (lastMs >= floorMs || (openKeys.size > 0 && openKeys.has(member.mark))) {
+        if (dedupe === "one_to_one") openKeys.add(member.mark);
+        return keepsOrder ? "stop" : "keep";
       }
       const { rows } = this;
-      isStopped = !this.#returnRows(member);
-      if (isStopped) return true;
+      if (!this.#returnRows(member)) return "stop";
       // An old record without a new partner takes no room on the page.
       if (!member.isOld || this.rows > rows) end.room.left -= 1;
       left.close(member, lastMs >= futureMs);
-      return false;
+      return "closed";
+    };
+    end.checkCut(left.held);
+    let last: Visit = "keep";
+    left.held = left.held.filter((member) => {
+      if (last !== "stop") last = visit(member);
+      return last !== "closed";
     });
   }
 
@@ -134,7 +142,7 @@ export class Sweep {
     if (this.missMs !== 0)
       for (const right of bucket?.around(fromMs, toMs) ?? []) this.#noteMiss(left, right);
     const partners = bucket?.within(fromMs, toMs) ?? [];
-    // The page before has found a partner of the cut record.
+    // While there is a cut, only its record gets here. A page is cut only at a pair, so that record has a partner.
     if (end.cut !== null) leftSide.match(left);
     for (const right of partners) {
       if (leftSide.isUsedUp(left)) break;

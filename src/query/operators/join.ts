@@ -156,13 +156,11 @@ export class JoinRun {
   run(): Refusal | undefined {
     const { left, right } = this;
     const { isWindowed } = this.#plan;
-    const { lead, sweep, pageReads } = this.#sizes;
     // A page first reads again what the page before has held.
     while (left.isReloading) left.read();
     if (isWindowed) while (right.isReloading) right.read();
     else this.#readFirst();
-    const isPage = this.#page !== undefined;
-    for (let reads = isPage || !isWindowed ? 0 : lead; ; ) {
+    for (let reads = this.#readsBeforeFirstSweep; ; reads = this.#readsBeforeNextSweep) {
       for (let side = this.#next(); side !== undefined && reads-- > 0; side = this.#next())
         side.read();
       const refusal =
@@ -170,11 +168,25 @@ export class JoinRun {
       if (refusal !== undefined) return refusal;
       if (this.#next() === undefined || this.#end.isReached(this.rows)) return undefined;
       if (isWindowed) this.#output.swept?.();
-      if (isPage && isWindowed && left.scanned + right.scanned >= pageReads) return undefined;
-      // A sweep visits all records of the window, so it waits for a quarter as many new ones.
-      const held = isWindowed ? left.held.length + right.held.length : 0;
-      reads = Math.max(Math.min(sweep, this.#end.room.left), held >> 2);
+      if (this.#hasPageReadEnough) return undefined;
     }
+  }
+
+  /** A page and a join without a window hold records already. A whole windowed join reads ahead, so that a small one is swept only once. */
+  get #readsBeforeFirstSweep(): number {
+    return this.#page === undefined && this.#plan.isWindowed ? this.#sizes.lead : 0;
+  }
+
+  /** A sweep visits all records of the window, so it waits for a quarter as many new ones. */
+  get #readsBeforeNextSweep(): number {
+    const held = this.#plan.isWindowed ? this.left.held.length + this.right.held.length : 0;
+    return Math.max(Math.min(this.#sizes.sweep, this.#end.room.left), held >> 2);
+  }
+
+  /** A page that finds no pairs must end too. */
+  get #hasPageReadEnough(): boolean {
+    const scanned = this.left.scanned + this.right.scanned;
+    return this.#page !== undefined && this.#plan.isWindowed && scanned >= this.#sizes.pageReads;
   }
 
   /** Where the next page begins to read each side, and what it must know. */
@@ -231,14 +243,21 @@ export class JoinRun {
   #floorMs(side: Side): number {
     if (!this.#plan.isWindowed) return side.hasEnded ? Infinity : -Infinity;
     if (!this.isLive || !side.hasEnded || side.other.hasEnded) return side.floorMs;
-    // This side has ended for this round, so its floor would be infinite, and the other side's records would be closed at once.
-    // But a closed record stays in the cursor if the next round can match it, and the floor of that round may still rise as the
-    // other side is read. While it does, it serves as the floor: records are closed later, and the cursor keeps fewer.
-    const futureMs = this.#futureFloorMs(side);
-    const rises = side.plan.isOrdered
-      ? side.other.plan.isOrdered && futureMs === this.#clockMs
-      : side.other.progress.newestMs < side.settledMs(NO_TIME);
-    return rises ? futureMs : Infinity;
+    // This side has ended for this round, so the other side's records could all be closed now. But a closed record stays in the
+    // cursor if the next round can match it, which the floor of that round decides. While that floor still rises, it pays to wait.
+    return this.#mayFutureFloorRise(side) ? this.#futureFloorMs(side) : Infinity;
+  }
+
+  /** Whether reading the other side further can raise the floor of an ended side's next round. Only the cursor's size depends on it. */
+  #mayFutureFloorRise(side: Side): boolean {
+    const { other } = side;
+    // By append times, that floor is the shared clock, unless an open transaction holds it back. If this side has ended at 100,
+    // and the other has a record at 500, then no later record of this side is older than 500.
+    if (side.plan.isOrdered)
+      return other.plan.isOrdered && this.#futureFloorMs(side) === this.#clockMs;
+    // By the times in records, it follows the slower side. If this side has ended at 500, and the other is at 100, it rises
+    // until the other is at 500.
+    return other.progress.newestMs < side.settledMs(NO_TIME);
   }
 
   /** Like `#floorMs`, for the records of the next round. */

@@ -48,7 +48,10 @@ export interface TailRequest extends TailShape {
   readonly isStrict: boolean | undefined;
   /** Set if the same request would start elsewhere later, because it names no offset. */
   readonly isRelative: boolean;
-  /** Whether the topic must exist. Such a reader takes an orderly end of lines to mean that it has all records, so others are cut. */
+  /**
+   * Whether the topic must exist, as for the reader of one conversation. Lines have no event for their end, so this reader takes a
+   * complete reply to mean that the topic is closed. If the stream ends for another reason, its connection is cut instead.
+   */
   readonly isExisting?: boolean | undefined;
   /** Whether a tail of the topic looks for its key only in the partition to which that hashes. */
   readonly isHashed?: boolean | undefined;
@@ -136,11 +139,11 @@ export class TailSource implements StreamSource {
     this.#ends = request.hasEnd
       ? offsets.map((_, part) => topic?.partition(this.#partitionOf(part)).nextOffset ?? 0)
       : undefined;
-    this.#position();
+    this.#askTopic();
   }
 
   get hello(): Uint8Array | undefined {
-    if (this.#request.form === "events") return commentAt("open", this.#position());
+    if (this.#request.form === "events") return commentAt("open", this.#makeId());
     return this.#request.hasEnd ? undefined : EMPTY_LINE;
   }
 
@@ -151,18 +154,22 @@ export class TailSource implements StreamSource {
     return form === "events" && (isRelative || key !== undefined || hasLongIds(this.#offsets));
   }
 
-  /** The event id that resumes the stream where it is now. Undefined past the end, where an id would mean a deleted topic. */
-  #position(): string | undefined {
+  /** Remembers what an id needs from the topic. The last id of a stream is made when the topic may no longer answer. */
+  #askTopic(): void {
+    const topic = this.#topic;
+    if (topic === undefined || topic.refusal !== undefined) return;
+    this.#noteOrigin(topic);
+    this.#isPastEnd = this.#offsets.some(
+      (offset, part) => offset > topic.writtenOffset(this.#partitionOf(part)),
+    );
+  }
+
+  /** Makes the event id that resumes the stream where it is now. Undefined past the end, where an id would mean a deleted topic. */
+  #makeId(): string | undefined {
     const topic = this.#topic;
     if (topic === undefined) return FROM_FIRST;
-    const { refusal } = topic;
-    if (refusal === undefined) {
-      this.#noteOrigin(topic);
-      this.#isPastEnd = this.#offsets.some(
-        (offset, part) => offset > topic.writtenOffset(this.#partitionOf(part)),
-      );
-    }
-    if (this.#isPastEnd || refusal?.code === "topic_not_found") return undefined;
+    this.#askTopic();
+    if (this.#isPastEnd || topic.refusal?.code === "topic_not_found") return undefined;
     const { partition } = this.#request;
     const position =
       partition === undefined ? offsetsText(this.#offsets) : (this.#offsets[0] ?? 0) - 1;
@@ -213,7 +220,7 @@ export class TailSource implements StreamSource {
   }
 
   keepAlive(): Uint8Array {
-    return this.#request.form === "events" ? commentAt("alive", this.#position()) : EMPTY_LINE;
+    return this.#request.form === "events" ? commentAt("alive", this.#makeId()) : EMPTY_LINE;
   }
 
   cutOff(): void {
@@ -227,10 +234,10 @@ export class TailSource implements StreamSource {
   }
 
   async #next(): Promise<NextChunk> {
-    const reason = this.#isComplete ? COMPLETE : this.#reasonToEnd();
+    const reason = this.#isComplete ? COMPLETE : this.#followTopic();
     if (reason !== undefined) return this.end(reason);
     const topic = this.#topic;
-    const next = topic && this.#services.reading.count(() => this.#readable(topic));
+    const next = topic && this.#services.reading.count(() => this.#skipToReadable(topic));
     const isWoken = this.#wasAtEnd;
     this.#wasAtEnd = !next?.length;
     // The client learns the lost range when it resumes.
@@ -249,8 +256,11 @@ export class TailSource implements StreamSource {
     return typeof piece === "string" ? this.end(piece, true) : (piece ?? "poll again");
   }
 
-  /** The partitions that have records to stream, in turn, as indexes in `#offsets`. `removed`: the next record of one was deleted. */
-  #readable(topic: PinnedTopic): readonly number[] | "removed" {
+  /**
+   * Moves the offsets past what will never be streamed: deleted records, and partitions that cannot have the key. Returns the
+   * parts that have records now, in turn, or `removed` if the stream must not pass a deleted record.
+   */
+  #skipToReadable(topic: PinnedTopic): readonly number[] | "removed" {
     const { length } = this.#offsets;
     const { key, isHashed } = this.#request;
     const hashed = key && isHashed ? topic.partitionOfKey(key) : undefined;
@@ -337,8 +347,8 @@ export class TailSource implements StreamSource {
     }
   }
 
-  /** Looks up the streamed topic, and returns the reason why the stream must end; undefined when the stream can continue. */
-  #reasonToEnd(): string | undefined {
+  /** Takes up a topic that has just been created, and partitions that were added. Returns the reason if the stream must end. */
+  #followTopic(): string | undefined {
     const services = this.#services;
     const { name, partition } = this.#request;
     if (this.#topic === undefined) {
@@ -378,7 +388,7 @@ export class TailSource implements StreamSource {
     }
     // If the topic was deleted, reset the event id: Server-Sent Events clients reconnect with the last id, which is an offset in the deleted topic.
     if (reason === TOPIC_DELETED) return endAt(reason, FROM_FIRST);
-    const id = this.#position();
+    const id = this.#makeId();
     const mark = reason === COMPLETE ? END_MARK : reason === CLOSED ? CLOSED_MARK : "";
     return endAt(reason, id !== undefined && this.#origin !== "" ? id + mark : id);
   }

@@ -2,8 +2,10 @@
 //
 //   # exported on Monday   a comment, which is cut off before the separator is looked for
 //   Sales,,                a title: it cannot name the columns
-//   country,2022,2023      the header: none of its cells is like the values below it
+//   country,sold,returned  the header: it has texts where the rows below have numbers
 //   Peru,12,14
+//
+// Numbers make a row data, except for a series of years, as in `country,2022,2023`.
 //
 // Where two lines may be the header, or the first row may be data, the file is refused with the options that decide.
 
@@ -131,15 +133,19 @@ function isBelowTitles(sample: readonly Cells[], at: number, isOverNumbers: bool
   const width = widthOf(header);
   const above = sample.slice(0, at);
   const isApart = header.line > (above.at(-1)?.line ?? 0) + 1;
+  /** Whether the row looks like a header by itself. */
   const isSupported = isOverNumbers || namesYears(header, sample.slice(at + 1));
   const isTitle = (row: Cells): boolean => {
-    // pandas leaves the first name of a header empty.
-    if (!(isSupported && isFilled(row.cells[0] ?? ""))) return false;
-    // Above two columns, `name,` may be a header that names only one.
+    if (!isSupported) return false;
+    // `,status` is no title: pandas leaves the first name of a header empty.
+    if (!isFilled(row.cells[0] ?? "")) return false;
+    // `Sales` and `Sales,,` are titles. But directly above two columns, `name,` may be a header that names only one.
     if (isLone(row)) return width > 2 || row.cells.length === 1 || isApart;
+    // A title with several cells is believed only above the clearest kind of header.
     if (!isOverNumbers) return false;
     // A single comment as wide as the table may be a header like `# of seats,room`.
     if (COMMENT.test(row.cells[0] ?? "") && header.line > 2) return true;
+    // `Account:,Giro` above three columns is a title. `a,b,` is one only before a blank line, since a header may lack its last name.
     return widthOf(row) !== width && (isApart || row.cells.length !== header.cells.length);
   };
   const namesAll = width > 1 && header.cells.slice(1, width).every(isFilled);
@@ -165,47 +171,71 @@ export function headerOf(sample: readonly Cells[], note: Listener["note"]): Head
     const used = widthOf(row);
     return used < width && (used === 1 || used * 2 <= width);
   };
-  // There are two candidates: the first row that is not short (`first`), and the first from there with texts above numbers (`at`).
-  const first = sample.findIndex((row) => !isShort(row));
-  const top = sample[0];
-  const header = sample[first];
-  if (top === undefined || header === undefined) return undefined;
-  const at = sample
+  // There are two candidates. The upper is the first row that is not short. The lower is a later one with texts above numbers.
+  const upperAt = sample.findIndex((row) => !isShort(row));
+  if (upperAt < 0) return undefined;
+  const namesAt = sample
     .slice(0, PREAMBLE_ROWS_MAX)
-    .findIndex((_, i) => i >= first && valuesBelow(sample, i) > 0);
-  const lower = at > first && valuesBelow(sample, at) > 1 ? sample[at] : undefined;
+    .findIndex((_, i) => i >= upperAt && valuesBelow(sample, i) > 0);
+  const hasLower = namesAt > upperAt && valuesBelow(sample, namesAt) > 1;
   // The lower one wins if all above it can only be titles.
-  if (lower && isBelowTitles(sample, at, true) && dataIn(sample, at) === undefined)
-    return chosen(sample, at, note);
-  // Otherwise the upper one is the header, unless one of the following four doubts refuses the file.
-  const value = dataIn(sample, first);
+  if (hasLower && isBelowTitles(sample, namesAt, true) && dataIn(sample, namesAt) === undefined)
+    return chosen(sample, namesAt, note);
+  checkUpper(sample, { upperAt, namesAt, hasLower, width });
+  return chosen(sample, upperAt, note);
+}
+
+/** The candidates for the header, as places in the sample. */
+interface Candidates {
+  readonly upperAt: number;
+  /** The first row from there on with texts above numbers; -1 if there is none. */
+  readonly namesAt: number;
+  /** Whether that is a later row, and has more than one number below it. */
+  readonly hasLower: boolean;
+  /** The usual width of the rows. */
+  readonly width: number;
+}
+
+/** Throws `BadInput` for each of four reasons to doubt that the upper candidate is the header. */
+function checkUpper(
+  sample: readonly Cells[],
+  { upperAt, namesAt, hasLower, width }: Candidates,
+): void {
+  const top = sample[0] as Cells;
+  const upper = sample[upperAt] as Cells;
+  // 1. It looks like data.
+  const value = dataIn(sample, upperAt);
   if (value !== undefined) {
-    const likely = at > first ? (sample[at] as Cells) : top;
+    const likely = namesAt > upperAt ? (sample[namesAt] as Cells) : top;
+    const options = [...new Set([likely.line, upper.line])].map((line) => `--header-line ${line}`);
     throw new BadInput(
-      `has ${shown(value)} as the name of a column: give the names with --columns, or their line, like ${[...new Set([likely.line, header.line])].map((line) => `--header-line ${line}`).join(" or ")}`,
-      header.line,
+      `has ${shown(value)} as the name of a column: give the names with --columns, or their line, like ${options.join(" or ")}`,
+      upper.line,
     );
   }
-  if (lower !== undefined) throw doubtOfUnits(lower, header);
-  const doubt = (row: Cells, sign: string, likely: Cells, other: Cells): BadInput =>
-    new BadInput(
-      `${sign}: give the line with the names of the columns, --header-line ${likely.line} or --header-line ${other.line}`,
-      row.line,
-    );
-  const wider = sample.slice(first).find((row) => widthOf(row) >= width);
-  if (wider !== undefined && wider.line > header.line + 1 && !wider.cells.some(isValue))
-    throw doubt(wider, "is the first as wide as the table", wider, header);
-  if (first > 0 && !isBelowTitles(sample, first, at === first))
-    throw doubt(top, "is a title or a short header", header, top);
-  return chosen(sample, first, note);
+  // 2. A lower row looks like names too.
+  if (hasLower) throw doubtOfUnits(sample[namesAt] as Cells, upper);
+  // 3. The table reaches its width only further down, in a row of texts.
+  const wider = sample.slice(upperAt).find((row) => widthOf(row) >= width);
+  if (wider !== undefined && wider.line > upper.line + 1 && !wider.cells.some(isValue))
+    throw doubtOfLine(wider, "is the first as wide as the table", wider, upper);
+  // 4. A short row above it may be the header.
+  if (upperAt > 0 && !isBelowTitles(sample, upperAt, namesAt === upperAt))
+    throw doubtOfLine(top, "is a title or a short header", upper, top);
 }
+
+const doubtOfLine = (row: Cells, sign: string, likely: Cells, other: Cells): BadInput =>
+  new BadInput(
+    `${sign}: give the line with the names of the columns, --header-line ${likely.line} or --header-line ${other.line}`,
+    row.line,
+  );
 
 /** Takes a row for the header, and says so unless that is plain. */
 function chosen(sample: readonly Cells[], at: number, note: Listener["note"]): Header {
   const header = sample[at] as Cells;
   const { cells, line } = header;
   const below = sample.slice(at + 1);
-  // `ISO` above `USA` is a name, and `CAN` is not.
+  // `ISO` above `USA` is a name, and `CAN` is a value. The two look alike, so the user is told.
   const isCode = (cell: string, column: number): boolean =>
     /^[A-Z]+$/.test(cell) &&
     below.length > 1 &&

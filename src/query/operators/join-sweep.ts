@@ -1,6 +1,6 @@
 // Turns the records that a join holds into rows, and lets go of those that are done.
 //
-// A sweep *closes* each left record whose partners have all been read: it returns the record's rows. Then it closes the right
+// A sweep *closes* left records whose partners have all been read: it returns their rows, in order while few are held. Then it closes the right
 // records that no left one can match any more. It learns what may still be read from the floors of the sides (`join.ts`).
 //
 // With one key, a window of 10 ms, and both floors at 125 ms:
@@ -39,7 +39,7 @@ export interface JoinOutput {
   /** Whether a page should end. */
   readonly isFull: boolean;
   row(row: JoinRow): void;
-  /** Called when a windowed join has let go of records. */
+  /** Called after each sweep of a windowed join that goes on reading. */
   swept?(): void;
 }
 
@@ -70,7 +70,7 @@ export class Sweep {
   rowsLeftOut = 0;
   outerLeft = 0;
   outerRight = 0;
-  /** The least distance of equal keys outside the window, for a warning; 0 once any are inside. */
+  /** For a warning, the nearest that equal keys have come outside the window, negative if the right one is earlier; 0 once any are inside. */
   missMs = Infinity;
   readonly #join: Join;
   /** The held right records by key. */

@@ -5,7 +5,7 @@
 // 1. It reads records into the two sides, which hold them (`join-side.ts`).
 // 2. It sweeps them: that returns the rows that are certain, and lets go of the records that are done (`join-sweep.ts`).
 //
-// What is certain follows from the *floor* of each side: the oldest time that a record still to be read can have. A windowed join
+// What is certain follows from the *floor* of each side: the oldest time that an unread record can have without being late. A windowed join
 // reads both sides in step, so its floors rise and it holds only its window. With left records at 100 and 130 ms, and right ones
 // at 105 and 150 ms, all by append time:
 //
@@ -172,7 +172,7 @@ export class JoinRun {
     }
   }
 
-  /** A page and a join without a window hold records already. A whole windowed join reads ahead, so that a small one is swept only once. */
+  /** A whole windowed join reads ahead, so that a small one is swept only once. The others first sweep what they may hold already. */
   get #readsBeforeFirstSweep(): number {
     return this.#page === undefined && this.#plan.isWindowed ? this.#sizes.lead : 0;
   }
@@ -218,7 +218,7 @@ export class JoinRun {
     while (!right.hasEnded) right.read();
   }
 
-  /** The side to read from; undefined if the request has read all that it needs. */
+  /** Advances the clock, and chooses the side to read from; undefined if the request has read all that it needs. */
   #next(): Side | undefined {
     const { left, right } = this;
     if (right.wanted !== undefined) return undefined;
@@ -251,7 +251,7 @@ export class JoinRun {
   /** Whether reading the other side further can raise the floor of an ended side's next round. Only the cursor's size depends on it. */
   #mayFutureFloorRise(side: Side): boolean {
     const { other } = side;
-    // By append times, that floor is the shared clock, unless an open transaction holds it back. If this side has ended at 100,
+    // By append times of one clock, that floor is this clock, unless an open transaction holds it back. If this side has ended at 100,
     // and the other has a record at 500, then no later record of this side is older than 500.
     if (side.plan.isOrdered)
       return other.plan.isOrdered && this.#futureFloorMs(side) === this.#clockMs;

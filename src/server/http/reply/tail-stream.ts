@@ -49,7 +49,7 @@ export interface TailRequest extends TailShape {
   /** Set if the same request would start elsewhere later, because it names no offset. */
   readonly isRelative: boolean;
   /**
-   * Whether the topic must exist, as for the reader of one conversation. Lines have no event for their end, so this reader takes a
+   * Whether the topic must exist, as for the reader of one conversation. Lines have no event for their end, so without `hasEnd` this reader takes a
    * complete reply to mean that the topic is closed. If the stream ends for another reason, its connection is cut instead.
    */
   readonly isExisting?: boolean | undefined;
@@ -164,13 +164,15 @@ export class TailSource implements StreamSource {
     );
   }
 
-  /** Makes the event id that resumes the stream where it is now. Undefined past the end, where an id would mean a deleted topic. */
+  /** Makes the event id that resumes the stream where it is now. Undefined if an offset is beyond the end of its partition: a
+   * client that resumes with such an id is taken to come from a deleted topic of this name. */
   #makeId(): string | undefined {
     const topic = this.#topic;
     if (topic === undefined) return FROM_FIRST;
     this.#askTopic();
     if (this.#isPastEnd || topic.refusal?.code === "topic_not_found") return undefined;
     const { partition } = this.#request;
+    // The id of a topic lists next offsets. That of a single partition is the offset of the last record that was sent.
     const position =
       partition === undefined ? offsetsText(this.#offsets) : (this.#offsets[0] ?? 0) - 1;
     return `${position}${this.#origin}`;
@@ -445,6 +447,7 @@ export class TailSource implements StreamSource {
         // Send the records before the damaged record first. The stream's next chunk comes to it again.
         if (!(error instanceof DamagedRecords) || chunk.records === 0) throw error;
       }
+      // The chunk has advanced `#offsets` in place. The parts that it has not moved must wait.
       this.#line.update(readable.filter((part) => this.#offsets[part] === offsets[part]));
       this.#chunk = chunk;
       const bytes = chunk.finish();

@@ -7,7 +7,8 @@
 //
 // Numbers make a row data, except for a series of years, as in `country,2022,2023`.
 //
-// Where two lines may be the header, or the first row may be data, the file is refused with the options that decide.
+// Where two lines may be the header, or the first row looks like data, the file is refused with the options that decide. A slighter
+// doubt, as of a year as a name, gives only a note.
 
 import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
@@ -143,7 +144,7 @@ function isBelowTitles(sample: readonly Cells[], at: number, isOverNumbers: bool
     if (isLone(row)) return width > 2 || row.cells.length === 1 || isApart;
     // A title with several cells is believed only above the clearest kind of header.
     if (!isOverNumbers) return false;
-    // A single comment as wide as the table may be a header like `# of seats,room`.
+    // A comment in line 1, directly above, may be a header like `# of seats,room`.
     if (COMMENT.test(row.cells[0] ?? "") && header.line > 2) return true;
     // `Account:,Giro` above three columns is a title. `a,b,` is one only before a blank line, since a header may lack its last name.
     return widthOf(row) !== width && (isApart || row.cells.length !== header.cells.length);

@@ -145,7 +145,7 @@ export interface TimedStart {
   readonly readyMs: number;
   /** CPU time of the main thread until then. */
   readonly mainThreadMs: number;
-  readonly residentMB: number;
+  readonly privateMB: number;
 }
 
 /** Measures a node's startup: runs the binary on `directory`, waits until `/ready` returns 200, and kills the node. */
@@ -165,7 +165,7 @@ export async function timeStart(binary: string, directory: string): Promise<Time
     return {
       readyMs,
       mainThreadMs: threadMs(child.pid),
-      residentMB: megabytesOf(child.pid, "VmRSS"),
+      privateMB: megabytesOf(child.pid, "RssAnon"),
     };
   } finally {
     child.kill("SIGKILL");

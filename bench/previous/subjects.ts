@@ -140,11 +140,11 @@ async function idleQueues(binary: string, scale: number): Promise<Costs> {
 async function start(binary: string): Promise<Costs> {
   const directory = scratchDirectory("start");
   try {
-    const { readyMs, mainThreadMs, residentMB } = await timeStart(binary, directory);
+    const { readyMs, mainThreadMs, privateMB } = await timeStart(binary, directory);
     return {
       "main thread's CPU ms": mainThreadMs,
       "elapsed ms": readyMs,
-      "resident MB": residentMB,
+      "private MB": privateMB,
     };
   } finally {
     rmSync(directory, { recursive: true, force: true });

@@ -1,6 +1,6 @@
 # A cluster of three nodes for Kubernetes. Each node accepts writes and sends them to the leader.
 #
-#   1. Build the image, push it to your registry, and write its name below:  docker build -t REGISTRY/ayder:0.10.0 .
+#   1. Build the image, push it to your registry, and write its name below:  docker build -t REGISTRY/ayder:0.11.0 .
 #   2. Create the token:  kubectl create secret generic ayder --from-literal=tokens="$(openssl rand -hex 24)"
 #   3. Start the cluster:  kubectl apply -f kubernetes.yml
 #
@@ -87,7 +87,7 @@ spec:
             matchLabels: { app: ayder }
       containers:
         - name: ayder
-          image: ayder:0.10.0
+          image: ayder:0.11.0
           ports:
             - { name: http, containerPort: 1109 }
             - { name: kafka, containerPort: 9092 }

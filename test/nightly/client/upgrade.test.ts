@@ -1,13 +1,16 @@
-// Tasks that each release has stored, and the workers of the previous release across a rolling upgrade.
+// Tasks that each release has stored, and the workers and tails of the previous release across a rolling upgrade.
 
 import { expect, test } from "bun:test";
+import { once } from "node:events";
+import net from "node:net";
 import { join } from "node:path";
 import { Kafka, logLevel, Partitioners } from "kafkajs";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
-import { isAvailable } from "../../support/available.ts";
+import { hasTools, isAvailable } from "../../support/available.ts";
 import { fillTasks, patientClient } from "../../support/console-data.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { python } from "../../support/packages.ts";
+import { launchBrowser } from "../../support/process/browser.ts";
 import { bucketPlace } from "../../support/process/bucket-place.ts";
 import { makeCluster } from "../../support/process/cluster.ts";
 import { hasMinio, startMinio } from "../../support/process/minio.ts";
@@ -134,15 +137,42 @@ def book(n):
     tasks.current.txn.produce("booked", f"${name} {n}")`,
 });
 
+/** Gives each connection to the next node that runs, so that an event's id travels between old and new nodes. */
+async function balancerOf(cluster) {
+  let turn = 0;
+  const server = net.createServer((near) => {
+    const { hostname, port } = new URL(cluster.running[turn++ % cluster.running.length].url);
+    const far = net.connect(Number(port), hostname);
+    for (const socket of [near, far]) socket.on("error", () => near.destroy());
+    near.pipe(far).pipe(near);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return {
+    url: `http://127.0.0.1:${server.address().port}`,
+    [Symbol.dispose]: () => server.close(),
+  };
+}
+
+/** Runs in a page: keeps the values that an `EventSource` for each address gets. */
+function listen(urls) {
+  globalThis.values = urls.map((url) => {
+    const values = [];
+    new EventSource(url).onmessage = ({ data }) => values.push(JSON.parse(data).value);
+    return values;
+  });
+}
+
 for (const release of RELEASES.slice(-1))
-  test.if(release.isBuilt && isAvailable("AYDER_PYTHON", python !== ""))(
-    `three nodes roll from ${release.version} while both protocols send tasks to old workers and a new one`,
+  test.if(release.isBuilt && isAvailable("AYDER_PYTHON", python !== "") && hasTools("chromium"))(
+    `three nodes roll from ${release.version} while both protocols send tasks to old workers and a new one, and tails read the results`,
     async () => {
+      using site = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response("") });
       const [folder, brokers] = [
         testDirectory(),
         freePorts("127.0.0.1", 3).map((port) => `127.0.0.1:${port}`),
       ];
       await using cluster = await makeCluster({
+        env: { RF_CORS_ORIGINS: site.url.origin },
         envOf: (node) => ({ RF_KAFKA_ADDR: brokers[node] }),
       });
       await using stack = new AsyncDisposableStack();
@@ -178,6 +208,24 @@ for (const release of RELEASES.slice(-1))
       await producer.connect();
       stack.defer(() => producer.disconnect());
 
+      const balancer = stack.use(await balancerOf(cluster));
+      const { token } = await ayder.tokens.create({ access: "read", ttlMs: 600_000 });
+      const page = await stack.use(await launchBrowser()).newPage();
+      await page.goto(site.url.href);
+      await page.evaluate(
+        listen,
+        ["booked", "booked/0"].map(
+          (path) => `${balancer.url}/broker/tail/${path}?offset=0&access_token=${token}`,
+        ),
+      );
+      const [tailed, stop] = [[], new AbortController()];
+      const tailing = (async () => {
+        for await (const record of ayder.tail("booked", { from: "earliest", signal: stop.signal }))
+          tailed.push(record.text());
+      })();
+      stack.defer(() => stop.abort());
+      const readers = async () => [tailed, ...(await page.evaluate("values"))];
+
       let [sent, isSending] = [0, true];
       const sending = [
         (n) => tasks.send("book", { n }, { id: `${n}` }),
@@ -199,6 +247,9 @@ for (const release of RELEASES.slice(-1))
           const later = (await booked()).slice(length);
           return later.length > 100 && new Set(later.map(([name]) => name)).size === 3;
         });
+        await cluster.until("each tail goes on", async () =>
+          (await readers()).every((values) => values.length > length + 100),
+        );
       };
       for (const node of [await cluster.leader(), ...(await cluster.followers())]) {
         await allWork();
@@ -222,6 +273,13 @@ for (const release of RELEASES.slice(-1))
       expect((await booked()).map(([, n]) => Number(n)).sort((a, b) => a - b)).toEqual([
         ...Array(sent).keys(),
       ]);
+      const all = (await booked()).map((words) => words.join(" "));
+      await cluster.until("each tail has the last result", async () =>
+        (await readers()).every((values) => values.at(-1) === all.at(-1)),
+      );
+      expect(await readers()).toEqual([all, all, all]);
+      stop.abort();
+      await tailing;
     },
     300_000,
   );

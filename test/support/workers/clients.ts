@@ -1,7 +1,7 @@
 // Puts the client of each language into a folder, for the applications below it: from the sources, from a release, or
 // installed from its package.
 
-import { mkdirSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { $ } from "bun";
 import { buildClient, buildClientCode } from "../../../packaging/client.ts";
@@ -55,11 +55,14 @@ export const ON_NODE: Installers = {
   },
   async released(folder, commit) {
     await unpack(commit, folder, "src/client", "src/base");
+    // Up to 0.9.0, the client lay one folder deeper.
+    const nested = join(folder, "src/client/client");
+    const sources = existsSync(nested) ? nested : join(folder, "src/client");
     for (const [naming, source] of [
       ["node.js", "mod.ts"],
       ["worker.js", "command/main.ts"],
     ] as const) {
-      const entrypoints = [join(folder, "src/client/client", source)];
+      const entrypoints = [join(sources, source)];
       await Bun.build({ entrypoints, outdir: packageIn(folder), naming, target: "node" });
     }
     await writeManifest(folder);

@@ -14,8 +14,11 @@
 import { isFilled } from "./csv-cells.ts";
 import { type Figures, isNear, type Match, type Place, type Sums } from "./csv-sums.ts";
 
-/** A `doubtful` row may be a total. A `suspect` one is a row, unless the table gives another sign. */
-export type Verdict = "total" | "doubtful" | "suspect" | "row";
+/**
+ * A `repeat` is the total of a single row, if the table has other totals. A `doubtful` row may be a total. A `suspect` one is a
+ * row, unless the table gives another sign.
+ */
+export type Verdict = "total" | "repeat" | "doubtful" | "suspect" | "row";
 
 /** A cell with a word for a total, and what the cell has besides, like `North` in `North Total`. */
 export interface Label {
@@ -59,17 +62,17 @@ export function verdictOn(
     label !== undefined &&
     (label.rest === "" || (run.last?.cells.some((cell) => cell.trim() === label.rest) ?? false));
   const { matches, misses, gaps } = run.fit(row, place, isNamed);
-  // `North Total` below the rows of `North` is no accident, even if there is only one.
-  const namesGroup = isNamed && label.rest !== "";
+  // A group like `North` may have only one row, which `North Total` then repeats.
+  const partsMin = isNamed && label.rest !== "" && misses === 0 ? 1 : 2;
   const sums = matches.filter(
-    (one) => namesGroup || (one.value !== 0 && one.parts > 1 && !isRowNumber(one)),
+    (one) => one.value !== 0 && one.parts >= partsMin && !isRowNumber(one),
   );
   if (sums.length === 0) return "row";
   const own = ownCells(row, label, sums);
   if (label !== undefined && isNamed) {
     // One column can be a sum by chance, while the others say that it is not.
-    if (own.length === 0 && (misses === 0 || namesGroup || isBeyondChance(sums, misses)))
-      return "total";
+    if (own.length === 0 && (misses === 0 || isBeyondChance(sums, misses)))
+      return sums.some(({ parts }) => parts > 1) ? "total" : "repeat";
     if (own.length === 0) return "suspect";
     // `Total,EUR,65` and `North,Total,65` below the rows of `North` have a text, but it names no new row.
     if (isLeading(row, label) || own.every((at) => row.cells[at] === run.last?.cells[at]))

@@ -80,6 +80,8 @@ class Search {
   #bits = new Uint8Array(0);
   #count = 0;
   #firstLine = Number.POSITIVE_INFINITY;
+  /** Whether a total is the sum of several rows. Without one, `Colgate Total` at the price of `Colgate` may be a product. */
+  #hasSum = false;
   /** Among the rows that are just called "Total": the namesakes minus the totals. */
   #namesakes = 0;
   /** The rows since the last suspect one without a label. */
@@ -122,6 +124,8 @@ class Search {
     );
     for (const row of [this.#first, ...this.#largest.values(), ...this.#firstEmpty.values()])
       if (row) this.#settle(row, undefined, strictly(verdictOn(row, undefined, whole, "added")));
+    if (this.#count > 0 && !this.#hasSum)
+      throw doubtOf(this.#firstLine, "it has the name and the numbers of another row");
     // If most rows with the word are no sums, it is a value of its column, as in a table of rates, and a few are sums by chance.
     const keepsAll = this.#count === 0 || this.#namesakes > 0;
     const unconfirmed = namesakes.find(({ row, label }) => !keepsAll && isLeading(row, label));
@@ -203,7 +207,8 @@ class Search {
   /** Acts on a verdict, and returns whether the row is left out. */
   #settle({ line }: Figures, label: Label | undefined, verdict: Verdict): boolean {
     if (verdict === "doubtful") throw doubtOf(line, "its numbers are the sums of other rows");
-    if (verdict !== "total") return false;
+    if (verdict !== "total" && verdict !== "repeat") return false;
+    this.#hasSum ||= verdict === "total";
     this.#count += 1;
     this.#firstLine = Math.min(this.#firstLine, line);
     // `take` has counted it as a namesake: undo that, and count a total.

@@ -89,6 +89,7 @@ test.each<[string, number]>([
   ["a,b\nx,1:30\ny,3:00\nTotal,4:30\n", 4],
   ["a,b\nx,5\ny,3\n,8\nz,20\nw,1\n,21\n", 7],
   ["a,b\nx,5\ny,3\nSubtotal,8\nz,20\nSubtotal,20\nTotal,28\n", 6],
+  ["product,price\nColgate,2.99\nColgate Total,2.99\nElmex,3.49\n", 3],
   ["a,b,c\nNorth,x,5\nNorth,y,3\nNorth,Total,8\nSouth,x,1\n", 4],
   ["payee,date,amount\nBP,01.01.2024,20\nEsso,02.01.2024,30\nTotal,08.01.2024,50\nBP,,7\n", 4],
 ])("%j is refused for the sums in line %d, until --keep-total decides", async (file, line) => {
@@ -101,6 +102,9 @@ test.each([
   "id,name\n1,a\n2,b\n3,\n",
   "id,firm\n1,Shell\n2,BP\n3,Total\n",
   "firm,rank,sales\nShell,1,386\nExxon,2,413\nTotal,3,263\nBP,4,248\n",
+  "product,sold,returned\nAquafresh,120,0\nColgate,340,0\nColgate Total,95,0\nElmex,210,3\n",
+  "product,price,stock\nColgate,2.99,40\nColgate Total,2.99,15\nElmex,3.49,9\n",
+  'test,result,flag\nGlucose,92,0\nBilirubin,0.2,0\n"Bilirubin, total",0.9,0\nAlbumin,4.4,0\n',
   "firm,year,sales\nTotal,2020,7\nShell,2020,5\n",
   "date,payee,amount\n2024-01-01,Shell,50\n2024-01-08,Total,50\n",
   "date,payee,amount\n2024-01-01,Shell,20\n2024-01-02,Esso,30\n2024-01-08,Total,50\n",

@@ -83,7 +83,7 @@ function caughtUp(services: RouteServices, doc: RouteDoc, handler: Handler): Han
     LINEARIZABLE.test(call.request.url)
       ? services.broker
           .readBarrier(services.config.writeTimeoutMs)
-          .then((done) => (done.ok ? handler(call) : done))
+          .then((done) => (done.ok ? handler(call) : retryLater(call.request, done)))
       : handler(call);
 }
 

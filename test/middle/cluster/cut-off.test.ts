@@ -79,6 +79,16 @@ describe.each(["0", "1"])("a leader that is cut off, with %s HTTP threads", (thr
       expect(await outcomeOf(node.ask(path))).toEqual(NOT_READY);
   });
 
+  test.each(["", "?consistency=linearizable"])(
+    "tells an EventSource of /broker/tail/t%s to come back",
+    async (query) => {
+      const headers = { ...headersOf(node.url), accept: "text/event-stream" };
+      const reply = await fetch(`${node.url}/broker/tail/t${query}`, { headers });
+
+      expect([reply.status, await reply.text()]).toEqual([200, expect.stringContaining("retry:")]);
+    },
+  );
+
   test.each([
     ["/broker/consume/t/g/0?offset=1"],
     ["/broker/consume/missing/g?offset=0"],

@@ -172,10 +172,21 @@ test.each([
   ["sum(try_cast(odd as numeric))", 1.5],
   ["max(numeric '0.1' + '2e-1'::numeric + true::numeric)", 1.3],
   ["max(null::numeric)", null],
+  [`${"(".repeat(8)}sum(n::numeric)${" + 1)::numeric".repeat(8)}`, 13],
   ["max(rate::decimal(18, 3))", 0],
 ])("a bare numeric keeps its digits in %s", (item, value) =>
   expectRows(`select ${item} from fees limit 1`, [[value]]),
 );
+
+test("a bare numeric can be a group, a window's value and a bound", () =>
+  expectRows(
+    `select n::numeric, sum(max(n)::numeric) over (order by n::numeric) from fees
+     where n::numeric >= (select min(n) from fees)::numeric group by n::numeric order by 1`,
+    [
+      [2, 2],
+      [3, 5],
+    ],
+  ));
 
 test.each([
   "fee::numeric",

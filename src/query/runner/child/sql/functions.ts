@@ -60,7 +60,10 @@ const MACROS = [
   String.raw`has_more_decimals(x, rounded) as if(typeof(x) in ('DOUBLE', 'FLOAT') or regexp_matches(x::varchar, '[eE]'),
     abs(try_cast(x as double) - rounded::double) > 1e-14 * abs(try_cast(x as double)),
     rounded is not null and regexp_matches(x::varchar, '\.\d{3}0*[1-9]'))`,
-  `as_numeric(x, rounded) as if(has_more_decimals(x, rounded), error(${stringOf(GUARDS.longNumeric.message())}), rounded)`,
+  `unrounded(x, rounded) as if(has_more_decimals(x, rounded), error(${stringOf(GUARDS.longNumeric.message())}), rounded)`,
+  // A macro copies its argument to each use, so nested casts would multiply. A lambda gets it once.
+  `as_numeric(x) as list_transform([x], lambda one: unrounded(one, one::decimal(18, 3)))[1]`,
+  `try_numeric(x) as list_transform([x], lambda one: unrounded(one, try_cast(one as decimal(18, 3))))[1]`,
   `as_time(x) as x::timestamptz`,
   `unquoted(x) as if(x::varchar ^@ '"', json_extract_string(x::varchar, '$'), x::varchar)`,
   `day_of(x) as cast_to_type(x, day_type(x))`,

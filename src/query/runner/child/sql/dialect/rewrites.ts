@@ -53,7 +53,7 @@ function widenRounded(node: Node): void {
 /** DuckDB's `numeric` is `decimal(18, 3)`, where PostgreSQL's keeps all digits. So the cast fails at a value that it would round. */
 function keepDigits(node: Node): void {
   if (isCastToNumeric(node))
-    replace(node, callOf("as_numeric", node.child ?? {}, decimalCastOf(node, 18, 3)));
+    replace(node, callOf(node.try_cast ? "try_numeric" : "as_numeric", node.child ?? {}));
 }
 
 /** `percentile(x, 95)` becomes `quantile_cont(x, 95 / 100)`. It keeps its `filter` and its window. */

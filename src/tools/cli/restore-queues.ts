@@ -80,11 +80,13 @@ export class QueueRestore {
       await this.#target.begin();
       if (isNew) await put(this.#path, body);
       await ask(`${this.#path}/pause`, {});
-      if (!(isNew && hasRecords)) return;
-      const { leased, done, dead } = await ask<Wire.ListedQueue>(this.#path);
-      if (leased + done + dead > 0)
+      // Only then can an earlier run have discarded jobs, which count as done.
+      if (!isNew && hasRecords) return;
+      // Dead jobs prove nothing: a queue also counts the letters of its predecessor.
+      const { leased, done } = await ask<Wire.ListedQueue>(this.#path);
+      if (leased + done > 0)
         leftOut.push(
-          `the pause of the queue ${group}: workers have got ${leased + done + dead} jobs before it, which may have been finished in the backup`,
+          `the pause of the queue ${group}: workers have got ${leased + done} jobs before it, which may have been finished in the backup`,
         );
     });
     if (!isOpen) this.#stage = "refused";

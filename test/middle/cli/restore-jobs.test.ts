@@ -242,6 +242,26 @@ test("a queue that was resumed after an interruption is named", async () => {
   expect([code, err]).toEqual([3, expect.stringMatching(/the queue q: it exists/)]);
 });
 
+test("jobs that were leased between two halves of the records are named", async () => {
+  await using node = await start();
+  await node.send("PUT", "/groups/t/q", { mode: "queue" });
+  for (const from of [0, 1, 2])
+    await node.add(numbers(0, 10).map((n) => `${from}${n}`.padEnd(90_000)));
+  await node.drain("q");
+  await node.backUpAndDelete();
+  let writes = 0;
+  using relay = startRelay(node.url, (path) =>
+    path.includes("/txn") && ++writes > 1 ? new Response("cut") : undefined,
+  );
+  await node.restore([], relay.url);
+  await node.send("POST", "/groups/t/q/resume", {});
+  expect((await node.lease("q")).length).toBeWithin(1, 30);
+
+  const { code, err } = await node.restore();
+
+  expect([code, err]).toEqual([3, expect.stringMatching(/the queue q: workers have got/)]);
+});
+
 test("new jobs that equal the finished ones of the backup are not discarded", async () => {
   await using node = await start();
   await node.send("PUT", "/groups/t/q", { mode: "queue" });

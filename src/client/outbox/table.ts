@@ -97,8 +97,11 @@ export class Outbox {
   }
 }
 
-/** Delays that the node surely reads. A time in seconds is none. */
-const DELAY_FORMS = { "delay-ms": /^(-?\d{1,15})?$/, "not-before-ms": /^(-?\d{1,7}|\d{13})?$/ };
+/** Delays that the node surely reads. A time in seconds is none. The largest safe integer means never. */
+const DELAY_FORMS = {
+  "delay-ms": /^(-?\d{1,15}|9007199254740991)?$/,
+  "not-before-ms": /^(-?\d{1,7}|[1-9](\d{10,12}|\d{14})|9007199254740991)?$/,
+};
 
 /** The values of `INSERT`. They are checked here, because a failed statement would abort the application's transaction. */
 function rowOf(topic: string, value: Value, options: OutboxOptions): SqlValues {

@@ -44,7 +44,11 @@ CREATE = """DO $$ BEGIN
     topic text NOT NULL, key text, headers text NOT NULL, value text NOT NULL);
 END $$"""
 # Delays that the node surely reads. A time in seconds is none.
-DELAY_FORMS = {"delay-ms": "(-?[0-9]{1,15})?", "not-before-ms": "(-?[0-9]{1,7}|[0-9]{13})?"}
+# The largest safe integer means never.
+DELAY_FORMS = {
+    "delay-ms": "(-?[0-9]{1,15}|9007199254740991)?",
+    "not-before-ms": "(-?[0-9]{1,7}|[1-9]([0-9]{10,12}|[0-9]{14})|9007199254740991)?",
+}
 # With a delay, the headers end inside the string of `not-before-ms`.
 # Parameters are texts, which all drivers send alike.
 INSERT = """INSERT INTO ayder_outbox (topic, key, value, headers) VALUES (%s, %s, %s, %s::text ||

@@ -90,6 +90,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   member_returned_empty: "A member has lost data: it cannot vote until it is re-synced",
   member_votes_again: "A member has caught up: making it a voter",
   membership: "The cluster membership has changed",
+  newcomer_admitted: "Accepted a peer that was added while this node was down",
   node_list_differs: "RF_HA_NODES differs from the stored membership, which stays in force",
   not_forwarded: "Cannot forward a request to the leader",
   not_notified: "Cannot notify systemd that the node has started",

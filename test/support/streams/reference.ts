@@ -217,8 +217,10 @@ function extreme(
   field: readonly unknown[],
 ): unknown {
   const isNumberField =
-    field.some(isReallyNumber) && field.every((v) => typeof v !== "string" || isNumeric(v));
-  if (values.some(isNumberField ? isNumeric : isReallyNumber))
+    field.some(isReallyNumber) &&
+    field.every((v) => typeof v !== "string" || v === "" || isNumeric(v));
+  if (isNumberField && !values.some(isNumeric)) return null;
+  if (isNumberField || values.some(isReallyNumber))
     return values
       .filter(isNumeric)
       .map(toNumber)

@@ -8,7 +8,7 @@ import {
   type Reading,
   withReading,
 } from "../../../../src/server/console/page/views/queues/samples.ts";
-import { seriesOf } from "../../../../src/server/console/page/views/sql/series.ts";
+import { chartOf } from "../../../../src/server/console/page/views/sql/series.ts";
 import { noteOf } from "../../../../src/server/console/page/views/topics/note.ts";
 
 test("the note of a page does not count the holes of a compacted topic as messages", () => {
@@ -29,10 +29,12 @@ test("the page has less than 150 KB compressed, and no inline script", () => {
   expect(CONSOLE["/"]?.text).not.toMatch(/<script>|<style|style=/);
 });
 
+const wholeChartOf = (result) => chartOf(result, true);
+
 test("a result with a time first is drawn by its columns, or by its names", () => {
   const day = Date.UTC(2026, 0, 2);
   expect(
-    seriesOf({
+    wholeChartOf({
       columns: ["t", "a", "b"],
       rows: [
         ["2026-01-02 00:01:00", 1, null],
@@ -48,7 +50,7 @@ test("a result with a time first is drawn by its columns, or by its names", () =
     ],
   });
   expect(
-    seriesOf({
+    wholeChartOf({
       columns: ["time_ms", "name", "n"],
       rows: [
         [day, "eu", 1],
@@ -76,7 +78,7 @@ test.each([
     ],
   ],
 ])("%j is not drawn", (rows) => {
-  expect(seriesOf({ columns: ["t", "n"], rows })).toBeUndefined();
+  expect(wholeChartOf({ columns: ["t", "n"], rows })).toBeUndefined();
 });
 
 test.each([
@@ -84,7 +86,7 @@ test.each([
   ["t is null in some rows", ["2026-01-01", null]],
 ])("a result is not drawn, and says that %s", (reason, times) => {
   const rows = times.map((time, n) => [time, n]);
-  expect(seriesOf({ columns: ["t", "n"], rows })).toEqual({
+  expect(wholeChartOf({ columns: ["t", "n"], rows })).toEqual({
     reason: expect.stringContaining(reason),
   });
 });
@@ -95,9 +97,9 @@ test("a number is never taken for the time or for a name, and a text has its own
     [200, "2026-01-01T02:00:00+02:00", 2e9],
     [500, "2026-01-01 00:00:00+00", 3e9],
   ];
-  expect(seriesOf({ columns, rows }).reason).toContain("::text");
-  expect(seriesOf({ columns: ["bytes", "n"], rows: [[2e9, 1]] }).reason).toContain("to_time");
-  expect(seriesOf({ columns, rows: rows.map((row) => row.with(0, `${row[0]}`)) })).toEqual({
+  expect(wholeChartOf({ columns, rows }).reason).toContain("::text");
+  expect(wholeChartOf({ columns: ["bytes", "n"], rows: [[2e9, 1]] }).reason).toContain("to_time");
+  expect(wholeChartOf({ columns, rows: rows.map((row) => row.with(0, `${row[0]}`)) })).toEqual({
     timeAt: 1,
     timesMs: [Date.UTC(2026, 0, 1)],
     lines: [

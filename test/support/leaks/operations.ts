@@ -10,7 +10,11 @@ import { transactor } from "../kafka-transactor.ts";
 import { call } from "../process/node-client.ts";
 
 export const TTL_MS = 2000;
+const EXPIRY_MS = 300;
 const VALUE = JSON.stringify({ text: "v".repeat(200) });
+/** A log file keeps its index while it is open. With this, a round fills several, so that their indexes do not look like a leak. */
+const ANSWER = VALUE.repeat(150);
+const FORMATS = ["text/event-stream", "application/x-ndjson"];
 const QUEUE = { topic: "jobs", group: "q" };
 
 /** Prepares a node, and returns its operations by name. Each takes a new number, and that of its lane of concurrent clients. */
@@ -41,7 +45,7 @@ export async function operationsOn(url, port) {
   };
 
   await post("retention", { ttl_ms: TTL_MS });
-  for (const name of ["events", "empty", "jobs", "kafka", "atomic"])
+  for (const name of ["events", "empty", "jobs", "kafka", "atomic", "live"])
     await post("topics", { name, partitions: 1 });
   await post("retention", { topic: "kafka", ttl_ms: 10 * TTL_MS });
   await ask("PUT", "/broker/groups/jobs/q", { mode: "queue" });
@@ -55,6 +59,20 @@ export async function operationsOn(url, port) {
     refusal: (i) => ask("GET", `/unknown/${i}`, undefined, { status: 404 }),
     "abandoned poll": () => abandon("GET /broker/consume/empty/g?wait_ms=30000"),
     "abandoned tail": () => abandon("GET /broker/tail/empty"),
+    // The readers of all lanes share their reads, and each joins and leaves while the others go on.
+    async "a tenth of a live reader"(i) {
+      if (i % 10 > 0) return;
+      const headers = { accept: FORMATS[(i / 10) % 2] };
+      const { body } = await call(url, "/broker/tail/live", { headers });
+      for (const value of [VALUE, VALUE, `last of ${i}.`]) await post("topics/live/produce", value);
+      let text = "";
+      // Leaving the loop hangs up.
+      for await (const piece of body.pipeThrough(new TextDecoderStream())) {
+        text += piece;
+        if (text.includes(`last of ${i}.`)) break;
+      }
+      expect(text).toContain(`last of ${i}.`);
+    },
     "abandoned watch": (i) => abandon(`GET /kv/keys?watch=1&prefix=${i}`),
     "abandoned body": () =>
       abandon("POST /broker/topics/events/produce", `content-length: 9000\r\n\r\n${VALUE}`),
@@ -78,6 +96,15 @@ export async function operationsOn(url, port) {
       await ask("PUT", `/broker/groups/t${i}/q`, { mode: "queue" });
       await post("lease", { topic: `t${i}`, group: "q" });
       for (const name of [`t${i}`, `t${i}.dead`]) await ask("DELETE", `/broker/topics/${name}`);
+    },
+    // A closed topic ends its reader at once, and an open one when it expires.
+    async "a tenth of an expiring topic"(i) {
+      if (i % 10 > 0) return;
+      const close = Number(i % 20 === 0);
+      await post(`topics/e${i}/produce?expire_after_ms=${EXPIRY_MS}&close=${close}`, ANSWER);
+      const text = await (await call(url, `/broker/tail/e${i}?offset=0&existing=1`)).text();
+      // On a slow disk, the topic can be gone before its reader comes.
+      expect(text).toMatch(/event: end|topic_not_found/);
     },
     overview: () => ask("GET", "/admin/overview"),
     "Kafka's records": onKafka(async (kafka) => {

@@ -147,11 +147,7 @@ export class HttpServer implements NodeListener {
       isReady: () => readinessOf(serving).reason === "",
       servers: () => [this.#first, this.#server],
     }).dismiss;
-    const sendContinue = (request: Request): void => {
-      const client =
-        config.tls === undefined ? this.#first?.requestIP(asReceived(request)) : undefined;
-      if (client) this.#listener?.sendContinue(client.address, client.port);
-    };
+    const sendContinue = (request: Request): void => this.#sendContinue(request);
     const arrivals = new Arrivals({
       config,
       admission,
@@ -185,6 +181,12 @@ export class HttpServer implements NodeListener {
       },
     };
     if (config.httpThreads > 0) this.#threads = new HttpThreads(config);
+  }
+
+  #sendContinue(request: Request): void {
+    if (this.#config.tls !== undefined) return;
+    const client = this.#first?.requestIP(asReceived(request));
+    if (client) this.#listener?.sendContinue(client.address, client.port);
   }
 
   /** Call it regularly: it starts the HTTP threads when they are needed, and tells them whether this node accepts writes. */

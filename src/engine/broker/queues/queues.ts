@@ -153,10 +153,7 @@ export class Queues {
       tuning,
     );
     const backlogs = new KeyBacklogs(replica, changes, read, tuning);
-    const giveUp = (queue: Queue, job: TrackedJob): void => {
-      const reason = hasUnreadableDelay(job) ? "unreadable_delay" : "attempts";
-      deadLetters.giveUp(queue, job, { reason }).catch(rethrow);
-    };
+    const giveUp = (queue: Queue, job: TrackedJob): void => giveUpTo(deadLetters, queue, job);
     const merging = new Merging({ replica, changes, backlogs, read }, tuning);
     const deps = { replica, changes, readAhead, backlogs, merging, giveUp, tuning };
     const handOut = new HandOut(deps);
@@ -184,10 +181,8 @@ export class Queues {
     this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, letters }, tuning);
     this.firingRetries = new FiringRetries(replica, changes, grace);
     this.#settling = new Settling(replica, this.#changes, deadLetters, grace);
-    const discard = new Discard(
-      { ...deps, handOut, cancellations, grace, counts: this.#counts, read },
-      tuning,
-    );
+    const counts = this.#counts;
+    const discard = new Discard({ ...deps, handOut, cancellations, grace, counts, read }, tuning);
     const find = this.#find.bind(this);
     this.admin = new QueueAdmin({ ...dead, controls, discard, kept, changes, find }, tuning);
     replica.leadership.onEnd(() => this.#drop());
@@ -548,4 +543,10 @@ function rethrow(error: unknown): void {
   queueMicrotask(() => {
     throw error;
   });
+}
+
+/** Gives up a job that a queue cannot hand out any more. */
+function giveUpTo(deadLetters: DeadLetters, queue: Queue, job: TrackedJob): void {
+  const reason = hasUnreadableDelay(job) ? "unreadable_delay" : "attempts";
+  deadLetters.giveUp(queue, job, { reason }).catch(rethrow);
 }

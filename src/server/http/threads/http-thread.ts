@@ -126,11 +126,6 @@ export class HttpThread {
     this.#shared = new SharedNumbers(start.shared);
     const audit = new Audit(logger, this.#alarms);
     this.#errors = this.#newErrors(config, audit);
-    this.#errors.dismiss = new Dismissals({
-      alarms: this.#alarms,
-      isReady: () => this.#shared.isReady,
-      servers: () => [this.#server, this.#former],
-    }).dismiss;
     const authority = new Authority(holdersOf(config), undefined, [], config.oidc && this.#oidc);
     this.#shares.configure(authority.sharers);
     const wake = (): void => post(0);
@@ -191,7 +186,7 @@ export class HttpThread {
   }
 
   #newErrors(config: ThreadStart["config"], audit: Audit): ErrorReplies {
-    return new ErrorReplies(
+    const errors = new ErrorReplies(
       config.docsUrl,
       config.cluster?.isForwarding === true ? "never" : config.cluster?.redirectStatus,
       (request, why) =>
@@ -201,6 +196,12 @@ export class HttpThread {
         }),
       config.generatedTokenPath,
     );
+    errors.dismiss = new Dismissals({
+      alarms: this.#alarms,
+      isReady: () => this.#shared.isReady,
+      servers: () => [this.#server, this.#former],
+    }).dismiss;
+    return errors;
   }
 
   /**

@@ -188,6 +188,21 @@ test("a bare numeric can be a group, a window's value and a bound", () =>
     ],
   ));
 
+test("a bare numeric can order a window, and be named again by its alias", async () => {
+  await expectRows(
+    `select (n + 1)::numeric as m, m * 2, sum(n) over (order by (n + 1)::numeric range 1 preceding),
+       row_number() over (order by n::numeric desc), try(odd::numeric) from fees order by n`,
+    [
+      [3, 6, 2, 2, null],
+      [4, 8, 5, 1, 1.5],
+    ],
+  );
+});
+
+test("a failed cast to numeric names the value", async () => {
+  expect((await sql("select odd::numeric from fees")).message).toContain('"x"');
+});
+
 test.each([
   "fee::numeric",
   "'1714568400.123004'::numeric",

@@ -247,7 +247,7 @@ export class Database implements Disposable {
           else c.duckdb_vector_assign_string_element_len(output, row, bytes, bytes.length - 1);
         }
       } catch (error) {
-        c.duckdb_scalar_function_set_error(info, terminated(String(error)));
+        c.duckdb_scalar_function_set_error(info, terminated((error as Error).message));
       }
     };
     this.#register(

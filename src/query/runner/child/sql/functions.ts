@@ -60,10 +60,10 @@ const MACROS = [
   String.raw`has_more_decimals(x, rounded) as if(typeof(x) in ('DOUBLE', 'FLOAT') or regexp_matches(x::varchar, '[eE]'),
     abs(try_cast(x as double) - rounded::double) > 1e-14 * abs(try_cast(x as double)),
     rounded is not null and regexp_matches(x::varchar, '\.\d{3}0*[1-9]'))`,
-  `unrounded(x, rounded) as if(has_more_decimals(x, rounded), error(${stringOf(GUARDS.longNumeric.message())}), rounded)`,
-  // A macro copies its argument to each use, so nested casts would multiply. A lambda gets it once.
-  `as_numeric(x) as list_transform([x], lambda one: unrounded(one, one::decimal(18, 3)))[1]`,
-  `try_numeric(x) as list_transform([x], lambda one: unrounded(one, try_cast(one as decimal(18, 3))))[1]`,
+  `unrounded(x, rounded) as if(has_more_decimals(x, rounded), refuse_numeric(x::varchar)::decimal(18, 3), rounded)`,
+  // A macro copies its argument to each use, so nested casts would multiply. A lambda gets it once, and an error shows its name.
+  `as_numeric(x) as list_transform([x], lambda expression: unrounded(expression, expression::decimal(18, 3)))[1]`,
+  `try_numeric(x) as list_transform([x], lambda expression: unrounded(expression, try_cast(expression as decimal(18, 3))))[1]`,
   `as_time(x) as x::timestamptz`,
   `unquoted(x) as if(x::varchar ^@ '"', json_extract_string(x::varchar, '$'), x::varchar)`,
   `day_of(x) as cast_to_type(x, day_type(x))`,
@@ -104,6 +104,10 @@ export function defineFunctions(database: Database): void {
     toTime(order === "number" ? Number(text) : text, order),
   );
   database.define("exact_json", 2, exactJson);
+  // DuckDB's own `error` is volatile, which a window's order, a repeated alias and `try` do not allow.
+  database.define("refuse_numeric", 1, () => {
+    throw new Error(GUARDS.longNumeric.message());
+  });
   for (const [name, types] of Object.entries(CHOICES))
     database.declare(name, { ...KEPT, ...types });
 }

@@ -70,17 +70,19 @@ class ColumnSum {
 /** The sums of a run of rows. */
 export class Sums {
   rows = 0;
+  first: Figures | undefined;
   last: Figures | undefined;
   readonly #columns: ColumnSum[] = [];
 
   copy(): Sums {
-    const copy = Object.assign(new Sums(), { rows: this.rows, last: this.last });
+    const copy = Object.assign(new Sums(), { rows: this.rows, first: this.first, last: this.last });
     for (const column of this.#columns) copy.#columns.push({ ...column });
     return copy;
   }
 
   add(row: Figures): void {
     this.rows += 1;
+    this.first ??= row;
     this.last = row;
     for (let at = 0; at < row.numbers.length; at++) {
       const column = this.#at(at);
@@ -101,6 +103,11 @@ export class Sums {
       this.#at(at).aside += value || 0;
       if (place === "likely") this.#at(at).likely += value || 0;
     }
+  }
+
+  /** Whether the run begins and ends with a row of this name, as a group does. */
+  isCalled(name: string): boolean {
+    return [this.first, this.last].every((row) => row?.cells.some((cell) => cell.trim() === name));
   }
 
   /** Whether any number of a row is the sum of its column. This spares most rows the work of `fit`. */

@@ -15,8 +15,8 @@ import { isFilled } from "./csv-cells.ts";
 import { type Figures, isNear, type Match, type Place, type Sums } from "./csv-sums.ts";
 
 /**
- * A `repeat` is the total of a single row, if the table has other totals. A `doubtful` row may be a total. A `suspect` one is a
- * row, unless the table gives another sign.
+ * A `repeat` is the total of a group whose sums are zeros or single numbers, if the table has other totals. A `doubtful` row may be
+ * a total. A `suspect` one is a row, unless the table gives another sign.
  */
 export type Verdict = "total" | "repeat" | "doubtful" | "suspect" | "row";
 
@@ -58,21 +58,20 @@ export function verdictOn(
   place: Place,
 ): Verdict {
   // The label is just the word, or names the rows above it, as `North Total` does below those of `North`.
-  const isNamed =
-    label !== undefined &&
-    (label.rest === "" || (run.last?.cells.some((cell) => cell.trim() === label.rest) ?? false));
-  const { matches, misses, gaps } = run.fit(row, place, isNamed);
-  // A group like `North` may have only one row, which `North Total` then repeats.
-  const partsMin = isNamed && label.rest !== "" && misses === 0 ? 1 : 2;
-  const sums = matches.filter(
-    (one) => one.value !== 0 && one.parts >= partsMin && !isRowNumber(one),
-  );
+  const namesGroup = label !== undefined && label.rest !== "" && run.isCalled(label.rest);
+  const isNamed = namesGroup || label?.rest === "";
+  const { rows, matches, misses, gaps } = run.fit(row, place, isNamed);
+  const sums = matches.filter((one) => one.value !== 0 && one.parts > 1 && !isRowNumber(one));
+  // The other columns of a group may be averages. Those of a single row cannot differ from it.
+  if (namesGroup && matches.length > 0 && ownCells(row, label, matches).length === 0) {
+    if (sums.length > 0) return "total";
+    if (rows > 1 || misses === 0) return "repeat";
+  }
   if (sums.length === 0) return "row";
   const own = ownCells(row, label, sums);
   if (label !== undefined && isNamed) {
     // One column can be a sum by chance, while the others say that it is not.
-    if (own.length === 0 && (misses === 0 || isBeyondChance(sums, misses)))
-      return sums.some(({ parts }) => parts > 1) ? "total" : "repeat";
+    if (own.length === 0 && (misses === 0 || isBeyondChance(sums, misses))) return "total";
     if (own.length === 0) return "suspect";
     // `Total,EUR,65` and `North,Total,65` below the rows of `North` have a text, but it names no new row.
     if (isLeading(row, label) || own.every((at) => row.cells[at] === run.last?.cells[at]))

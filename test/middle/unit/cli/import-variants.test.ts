@@ -90,6 +90,7 @@ test.each<[string, number]>([
   ["a,b\nx,5\ny,3\n,8\nz,20\nw,1\n,21\n", 7],
   ["a,b\nx,5\ny,3\nSubtotal,8\nz,20\nSubtotal,20\nTotal,28\n", 6],
   ["product,price\nColgate,2.99\nColgate Total,2.99\nElmex,3.49\n", 3],
+  ["product,sold\nAquafresh,10\nColgate,20\nColgate Total,30\nElmex,7\n", 4],
   ["a,b,c\nNorth,x,5\nNorth,y,3\nNorth,Total,8\nSouth,x,1\n", 4],
   ["payee,date,amount\nBP,01.01.2024,20\nEsso,02.01.2024,30\nTotal,08.01.2024,50\nBP,,7\n", 4],
 ])("%j is refused for the sums in line %d, until --keep-total decides", async (file, line) => {
@@ -138,6 +139,24 @@ test("the subtotal of a group with one row is left out like the others", async (
   const west = "West,310.40\nWest,95.15\nWest Total,405.55\n";
   const file = `region,amount\n${east}North,77.10\nNorth Total,77.10\n${west}Grand Total,854.40\n`;
   expect((await preview(file)).count).toBe(5);
+});
+
+test.each([
+  [
+    "averages",
+    "East,10,2\nEast,20,4\nEast Total,30,3\nWest,5,1\nWest,7,3\nWest Total,12,2\nNorth,9,6\nNorth Total,9,6\n",
+  ],
+  [
+    "zeros",
+    "East,10,2\nEast,20,4\nEast Total,30,6\nWest,0,0\nWest,0,0\nWest Total,0,0\nNorth,0,0\nNorth Total,0,0\n",
+  ],
+  [
+    "one part",
+    "East,10,2\nEast,20,4\nEast Total,30,3\nWest,0,1\nWest,7,3\nWest Total,7,2\nNorth,9,6\nNorth Total,9,6\n",
+  ],
+])("the subtotals of a pivot table with %s are left out", async (_, rows) => {
+  const { count, notes } = await preview(`region,amount,price\n${rows}`);
+  expect([count, notes]).toEqual([5, expect.stringContaining("Line 4 and 2 more are totals")]);
 });
 
 test("a name with a full stop below a total is no footnote", async () => {

@@ -177,7 +177,10 @@ test("a failed request is never stored or committed as an undecodable record", a
   const exported = await runCommand([...exportOf(to, "failed", relay.url), "--decode"]);
   const read = await runCommand(["consume", "orders", "failed", "--decode", "--url", relay.url]);
   for (const { err } of [exported, read]) expect(err).toContain("Cannot decode orders");
-  expect(readdirSync(`${to}/partition=0`).filter((name) => /parquet|next/.test(name))).toEqual([]);
+  // The mark `.next-` has no offset until the partition has been read.
+  expect(readdirSync(`${to}/partition=0`).filter((name) => /parquet|next-./.test(name))).toEqual(
+    [],
+  );
   expect([read.out, await committed("failed")]).toEqual(["", false]);
 });
 

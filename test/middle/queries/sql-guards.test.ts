@@ -172,6 +172,10 @@ test.each([
   ["sum(try_cast(odd as numeric))", 1.5],
   ["max(numeric '0.1' + '2e-1'::numeric + true::numeric)", 1.3],
   ["max(null::numeric)", null],
+  ["(100.10::double - 100::double)::numeric", 0.1],
+  ["19.99::real::numeric", 19.99],
+  ["round(coalesce(avg(rate)::numeric, 0), 5)", 0.000_35],
+  ["max(case when n > 5 then rate::numeric else 1 end)", 1],
   [`${"(".repeat(8)}sum(n::numeric)${" + 1)::numeric".repeat(8)}`, 13],
   ["max(rate::decimal(18, 3))", 0],
 ])("a bare numeric keeps its digits in %s", (item, value) =>
@@ -209,6 +213,9 @@ test.each([
   "trunc(0.999999999::numeric)",
   "tiny::decimal",
   "try_cast(fee as numeric)",
+  "try(fee::numeric)",
+  "try(1 + rate::numeric)",
+  "(1000000 + rate::double)::numeric",
   "(value->'rate')::numeric",
 ])("%s would lose digits, and is refused", async (item) => {
   expect((await sql(`select sum(${item}) from fees`)).message).toContain("three decimals");

@@ -128,6 +128,8 @@ export class Database implements Disposable {
   readonly #engine: SqlEngine;
   readonly #resources = new DisposableStack();
   readonly #connection: Pointer;
+  /** What a function of ours has thrown in the running statement. DuckDB's `try` would turn that into null. */
+  #thrown: string | undefined;
 
   constructor(engine: SqlEngine) {
     this.#engine = engine;
@@ -193,13 +195,16 @@ export class Database implements Disposable {
         const chunk = c.duckdb_fetch_chunk(ptr(result), 0, 0, 0, 0, 0, ...result);
         if (chunk === null) break;
         try {
+          this.#refuse(this.#thrown);
           yield chunk;
         } finally {
           c.duckdb_destroy_data_chunk(slotOf(chunk));
         }
       }
       this.#refuse(c.duckdb_result_error(result));
+      this.#refuse(this.#thrown);
     } finally {
+      this.#thrown = undefined;
       c.duckdb_destroy_result(result);
       c.duckdb_destroy_prepare(statement);
     }
@@ -247,7 +252,8 @@ export class Database implements Disposable {
           else c.duckdb_vector_assign_string_element_len(output, row, bytes, bytes.length - 1);
         }
       } catch (error) {
-        c.duckdb_scalar_function_set_error(info, terminated((error as Error).message));
+        this.#thrown = (error as Error).message;
+        c.duckdb_scalar_function_set_error(info, terminated(this.#thrown));
       }
     };
     this.#register(
@@ -321,7 +327,7 @@ export class Database implements Disposable {
     return callback.ptr;
   }
 
-  #refuse(error: { toString(): string } | null): void {
+  #refuse(error: { toString(): string } | null | undefined): void {
     const message = error?.toString() ?? "";
     if (message !== "") throw new Refused(refusalOf(message, this.#engine));
   }

@@ -56,9 +56,10 @@ const MACROS = [
   `is_json(x) as typeof(x) = 'JSON'`,
   `as_decimal(x) as x::decimal(38, 18)`,
   `as_double(x) as x::double`,
-  // A double that was computed, such as 0.1 * 3, has an error that is no digit of its own.
+  // A float that was computed has an error that is no digit of its own: relative in 0.1 * 3, and of the operands in 100.1 - 100.
+  `float_error(x, rounded) as greatest(if(typeof(x) = 'FLOAT', 1e-7, 1e-14) * abs(try_cast(x as double)), if(rounded = 0, 0, 1e-10))`,
   String.raw`has_more_decimals(x, rounded) as if(typeof(x) in ('DOUBLE', 'FLOAT') or regexp_matches(x::varchar, '[eE]'),
-    abs(try_cast(x as double) - rounded::double) > 1e-14 * abs(try_cast(x as double)),
+    abs(try_cast(x as double) - rounded::double) > float_error(x, rounded),
     rounded is not null and regexp_matches(x::varchar, '\.\d{3}0*[1-9]'))`,
   `unrounded(x, rounded) as if(has_more_decimals(x, rounded), refuse_numeric(x::varchar)::decimal(18, 3), rounded)`,
   // A macro copies its argument to each use, so nested casts would multiply. A lambda gets it once, and an error shows its name.

@@ -41,13 +41,14 @@ const decimalCastOf = (node: Node, digits: number, scale: number): Node => ({
   try_cast: node.try_cast === true,
 });
 
-/** In PostgreSQL's idiom `round(avg(x)::numeric, 5)`, the cast gets enough decimals for the rounding. */
+/** In PostgreSQL's idiom `round(avg(x)::numeric, 5)`, the cast gets enough decimals for the rounding, also in a `coalesce`. */
 function widenRounded(node: Node): void {
   const [value, places] = argumentsOf(node);
-  if (functionOf(node) !== "round" || !isCastToNumeric(value)) return;
+  if (functionOf(node) !== "round") return;
   const wanted = places === undefined ? 0 : Number(literalOf(places, "INTEGER"));
-  if (wanted <= ROUNDED_PLACES_MAX)
-    replace(value, decimalCastOf(value, 38, Math.max(0, wanted) + SPARE_PLACES));
+  for (const one of (value?.type === "OPERATOR_COALESCE" && value.children) || [value])
+    if (isCastToNumeric(one) && wanted <= ROUNDED_PLACES_MAX)
+      replace(one, decimalCastOf(one, 38, Math.max(0, wanted) + SPARE_PLACES));
 }
 
 /** DuckDB's `numeric` is `decimal(18, 3)`, where PostgreSQL's keeps all digits. So the cast fails at a value that it would round. */

@@ -16,6 +16,8 @@ export interface Match {
   readonly parts: number;
   /** The largest of them as a share of the sum, without its sign. */
   readonly share: number;
+  /** Whether the sum counts rows that were set aside. */
+  readonly hasAside: boolean;
 }
 
 /** How a row compares with the sums of others. */
@@ -105,11 +107,6 @@ export class Sums {
     }
   }
 
-  /** Whether the run begins and ends with a row of this name, as a group does. */
-  isCalled(name: string): boolean {
-    return [this.first, this.last].every((row) => row?.cells.some((cell) => cell.trim() === name));
-  }
-
   /** Whether any number of a row is the sum of its column. This spares most rows the work of `fit`. */
   mayFit({ numbers }: Figures): boolean {
     return this.#columns.some(({ sum, aside, likely }, at) => {
@@ -147,8 +144,9 @@ export class Sums {
       const largest = own === 1 && size === column.largest ? column.second : column.largest;
       const unit = 10 ** -(/[.,](\d+)\D*$/.exec(cell)?.[1]?.length ?? 0);
       const slack = mayRound && parts > 1 ? Math.min((unit * parts) / 2, size * ROUNDING_ERROR) : 0;
-      if (extras.some((extra) => isNear(value, sum + extra, slack)))
-        matches.push({ at, value, parts, share: largest / size });
+      const fitting = extras.findIndex((extra) => isNear(value, sum + extra, slack));
+      if (fitting >= 0)
+        matches.push({ at, value, parts, share: largest / size, hasAside: fitting > 0 });
       // A column with one value in all rows, such as a year, says nothing.
       else if (size !== largest || !isNear(sum, value * rows)) misses += 1;
     }

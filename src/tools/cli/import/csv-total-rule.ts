@@ -15,7 +15,7 @@ import { isFilled } from "./csv-cells.ts";
 import { type Figures, isNear, type Match, type Place, type Sums } from "./csv-sums.ts";
 
 /**
- * A `repeat` is the total of a group whose sums are zeros or single numbers, if the table has other totals. A `doubtful` row may be
+ * A `repeat` is the total of a group whose sums are all zeros or single numbers, if the table has other totals. A `doubtful` row may be
  * a total. A `suspect` one is a row, unless the table gives another sign.
  */
 export type Verdict = "total" | "repeat" | "doubtful" | "suspect" | "row";
@@ -28,7 +28,7 @@ export interface Label {
 
 /** The words for a total in English, German, Dutch and some Romance languages. */
 const WORD =
-  /\b(?:(?:grand|sub)[ -]?)?(?:total[se]?|totaal|sum|(?:gesamt|zwischen)?summe|(?:ins)?gesamt)\b/i;
+  /\b(?:(?:grand|sub)[ -]?)?(?:total[se]?|totaal|sum|(?:gesamt|zwischen)?summe|(?:ins)?gesamt|(?:gesamt|teil)?ergebnis)\b/i;
 /** A longer cell is prose that happens to have the word. */
 const LABEL_CHARS_MAX = 80;
 /** With so many parts and significant digits, the sum of a single column is beyond chance. */
@@ -40,14 +40,19 @@ const PAIR_DIGITS_MIN = 6;
 const BARE_DIGITS_MIN = 3;
 /** A date with dots, which reads as an amount with thousands too. */
 const DOTTED_DATE = /^\s*\d+\.\d\d?\.\d+\s*$/;
+/** A share, which is no amount and names no row. */
+const PERCENT = /^[-+\d.,\s]+%\s*$/;
+
+/** A name without the punctuation around it, which may belong to a label, as in `North: Total`. */
+const nameIn = (text: string): string => text.replaceAll(/^[\s\p{P}]+|[\s\p{P}]+$/gu, "");
 
 /** The label of a row, if it has one. It never makes a total by itself. */
 export function labelOf({ cells, numbers }: Figures): Label | undefined {
   const at = cells.findIndex(
     (cell, i) => Number.isNaN(numbers[i]) && cell.length <= LABEL_CHARS_MAX && WORD.test(cell),
   );
-  const rest = cells[at]?.replace(WORD, "").replaceAll(/^[\s\p{P}]+|[\s\p{P}]+$/gu, "");
-  return rest === undefined ? undefined : { at, rest };
+  const cell = cells[at];
+  return cell === undefined ? undefined : { at, rest: nameIn(cell.replace(WORD, "")) };
 }
 
 /** Judges a row by a run of others. */
@@ -58,20 +63,19 @@ export function verdictOn(
   place: Place,
 ): Verdict {
   // The label is just the word, or names the rows above it, as `North Total` does below those of `North`.
-  const namesGroup = label !== undefined && label.rest !== "" && run.isCalled(label.rest);
+  const namesGroup = label !== undefined && label.rest !== "" && isCalled(run, label.rest);
   const isNamed = namesGroup || label?.rest === "";
-  const { rows, matches, misses, gaps } = run.fit(row, place, isNamed);
+  const { matches, misses, gaps } = run.fit(row, place, isNamed);
   const sums = matches.filter((one) => one.value !== 0 && one.parts > 1 && !isRowNumber(one));
-  // The other columns of a group may be averages. Those of a single row cannot differ from it.
-  if (namesGroup && matches.length > 0 && ownCells(row, label, matches).length === 0) {
-    if (sums.length > 0) return "total";
-    if (rows > 1 || misses === 0) return "repeat";
-  }
+  const repeats = misses === 0 && matches.length > 0 && ownCells(row, label, matches).length === 0;
+  if (namesGroup && sums.length === 0 && repeats) return "repeat";
   if (sums.length === 0) return "row";
   const own = ownCells(row, label, sums);
   if (label !== undefined && isNamed) {
     // One column can be a sum by chance, while the others say that it is not.
     if (own.length === 0 && (misses === 0 || isBeyondChance(sums, misses))) return "total";
+    // Its other columns may be averages, or it is `Colgate Total` below two rows of `Colgate`.
+    if (namesGroup) return "doubtful";
     if (own.length === 0) return "suspect";
     // `Total,EUR,65` and `North,Total,65` below the rows of `North` have a text, but it names no new row.
     if (isLeading(row, label) || own.every((at) => row.cells[at] === run.last?.cells[at]))
@@ -94,6 +98,10 @@ export function verdictOn(
 export const isLeading = ({ cells }: Figures, { at, rest }: Label): boolean =>
   rest === "" && cells.findIndex(isFilled) === at;
 
+/** Whether a run begins and ends with a row of this name, as a group does. */
+const isCalled = ({ first, last }: Sums, name: string): boolean =>
+  [first, last].every((row) => row?.cells.some((cell) => nameIn(cell) === name));
+
 /** Rows that are numbered 1, 2, 3 are no sum. */
 const isRowNumber = ({ at, value, parts, share }: Match): boolean =>
   at === 0 && value === 3 && parts === 2 && isNear(share, 2 / 3);
@@ -107,7 +115,7 @@ function ownCells(
   return [...cells.keys()].filter((at) => {
     const cell = cells[at] ?? "";
     if (at === label?.at || sums.some((one) => one.at === at)) return false;
-    if (Number.isNaN(numbers[at])) return /[\p{L}\d]/u.test(cell);
+    if (Number.isNaN(numbers[at])) return /[\p{L}\d]/u.test(cell) && !PERCENT.test(cell);
     return at < (label?.at ?? 0) || DOTTED_DATE.test(cell);
   });
 }

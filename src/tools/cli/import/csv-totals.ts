@@ -14,12 +14,13 @@
 // A row without a label is compared with the runs above it. At the end, a few are also compared with all other rows: the first
 // row, and for each column the row with its largest number and the row with its first empty cell.
 //
-// `csv-total-rule.ts` judges each comparison. A total is left out, and a doubtful row refuses the file.
+// `csv-total-rule.ts` judges each comparison. A total is left out, and a doubtful row refuses the file. So does a labelled
+// row that remains beside totals, unless one of them counts it: else the import could leave out some totals and store others.
 
 import { BadInput, shown } from "./bad-input.ts";
 import type { Cells } from "./csv-cells.ts";
 import type { Decimal } from "./csv-column.ts";
-import { amountIn, type Figures, Sums } from "./csv-sums.ts";
+import { amountIn, type Figures, type Place, Sums } from "./csv-sums.ts";
 import { isLeading, type Label, labelOf, type Verdict, verdictOn } from "./csv-total-rule.ts";
 import type { Listener } from "./source.ts";
 
@@ -82,6 +83,8 @@ class Search {
   #firstLine = Number.POSITIVE_INFINITY;
   /** Whether a total is the sum of several rows. Without one, `Colgate Total` at the price of `Colgate` may be a product. */
   #hasSum = false;
+  /** Whether a total counts labelled rows, which shows that they are ordinary. */
+  #countsLabelled = false;
   /** Among the rows that are just called "Total": the namesakes minus the totals. */
   #namesakes = 0;
   /** The rows since the last suspect one without a label. */
@@ -117,23 +120,25 @@ class Search {
   end(note: Listener["note"]): (line: number) => boolean {
     this.#endHeading(false);
     const whole = this.#runs.at(-1) as Sums;
-    const namesakes = this.#waiting.filter(
-      ({ row, label }) =>
-        !this.#settle(row, label, strictly(verdictOn(row, label, whole, placeOf(label)))) &&
-        label.rest === "",
+    const remaining = this.#waiting.filter(
+      ({ row, label }) => !this.#compare(row, label, whole, placeOf(label)),
     );
     for (const row of [this.#first, ...this.#largest.values(), ...this.#firstEmpty.values()])
-      if (row) this.#settle(row, undefined, strictly(verdictOn(row, undefined, whole, "added")));
+      if (row) this.#compare(row, undefined, whole, "added");
     if (this.#count > 0 && !this.#hasSum)
       throw doubtOf(this.#firstLine, "it has the name and the numbers of another row");
     // If most rows with the word are no sums, it is a value of its column, as in a table of rates, and a few are sums by chance.
     const keepsAll = this.#count === 0 || this.#namesakes > 0;
-    const unconfirmed = namesakes.find(({ row, label }) => !keepsAll && isLeading(row, label));
+    const unconfirmed = remaining.find(
+      ({ row, label }) =>
+        !keepsAll &&
+        (isLeading(row, label) || (!this.#countsLabelled && row.numbers.some(Boolean))),
+    );
     if (unconfirmed !== undefined)
       throw doubtOf(unconfirmed.row.line, "it is labelled like the totals of other rows");
     if (this.#closing !== undefined && (keepsAll || !this.#isMarked(this.#closing)))
       throw doubtOf(this.#closing, "it is the last row and has that label");
-    const [namesake] = namesakes;
+    const namesake = remaining.find(({ label }) => label.rest === "");
     if (namesake !== undefined)
       note(
         `Line ${namesake.row.line} has ${shown(namesake.row.cells[namesake.label.at] ?? "")}, but is not clearly a total, and is stored as a row`,
@@ -178,8 +183,7 @@ class Search {
     const runs = this.#runs;
     const level = runs.findIndex(
       (run) =>
-        (label !== undefined || run.mayFit(row)) &&
-        this.#settle(row, label, verdictOn(row, label, run, "outside")),
+        (label !== undefined || run.mayFit(row)) && this.#compare(row, label, run, "outside"),
     );
     if (level < 0) return false;
     if (level === runs.length - 1 && runs.length < LEVELS_MAX)
@@ -192,7 +196,7 @@ class Search {
   #endHeading(mayGoOn: boolean): void {
     if (this.#heading === undefined) return;
     const { row, label, below } = this.#heading;
-    const isTotal = this.#settle(row, label, verdictOn(row, label, below, "outside"));
+    const isTotal = this.#compare(row, label, below, "outside");
     if (!isTotal && mayGoOn && label.rest === "") return;
     this.#heading = undefined;
     if (!isTotal) this.#wait({ row, label });
@@ -202,6 +206,14 @@ class Search {
     // A bare "Total" has more room, so that names like `Total Recall` cannot crowd it out.
     const room = labelled.label.rest === "" ? 2 * WAITING_MAX : WAITING_MAX;
     if (this.#waiting.length < room) this.#waiting.push(labelled);
+  }
+
+  /** Returns whether a row is the total of a run. A row that is part of the run, the whole table, is judged strictly. */
+  #compare(row: Figures, label: Label | undefined, run: Sums, place: Place): boolean {
+    const verdict = verdictOn(row, label, run, place);
+    if (verdict === "total")
+      this.#countsLabelled ||= run.fit(row, place, true).matches.some(({ hasAside }) => hasAside);
+    return this.#settle(row, label, place === "outside" ? verdict : strictly(verdict));
   }
 
   /** Acts on a verdict, and returns whether the row is left out. */

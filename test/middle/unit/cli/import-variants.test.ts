@@ -91,6 +91,10 @@ test.each<[string, number]>([
   ["a,b\nx,5\ny,3\nSubtotal,8\nz,20\nSubtotal,20\nTotal,28\n", 6],
   ["product,price\nColgate,2.99\nColgate Total,2.99\nElmex,3.49\n", 3],
   ["product,sold\nAquafresh,10\nColgate,20\nColgate Total,30\nElmex,7\n", 4],
+  ["product,qty,price\nColgate,1,2.99\nColgate,1,2.99\nColgate Total,2,4.49\nElmex,1,3\n", 4],
+  ["region,amount,average\nEast,10,2\nEast,20,4\nEast Total,30,3\nWest,5,1\n", 4],
+  ["firm,amount\nBeta,10\nTotal for Beta,10\nZed,25\nTotal for Zed,25\nGrand Total,35\n", 3],
+  ["a,b,n\nN,Oslo,10\nN,Oslo Total,10\nN,Bergen,7\nN,Bergen Total,7\nN Total,,17\nS,Rome,4\n", 3],
   ["a,b,c\nNorth,x,5\nNorth,y,3\nNorth,Total,8\nSouth,x,1\n", 4],
   ["payee,date,amount\nBP,01.01.2024,20\nEsso,02.01.2024,30\nTotal,08.01.2024,50\nBP,,7\n", 4],
 ])("%j is refused for the sums in line %d, until --keep-total decides", async (file, line) => {
@@ -105,6 +109,7 @@ test.each([
   "firm,rank,sales\nShell,1,386\nExxon,2,413\nTotal,3,263\nBP,4,248\n",
   "product,sold,returned\nAquafresh,120,0\nColgate,340,0\nColgate Total,95,0\nElmex,210,3\n",
   "product,price,stock\nColgate,2.99,40\nColgate Total,2.99,15\nElmex,3.49,9\n",
+  "product,price,returned\nColgate,2.99,0\nColgate,3.19,0\nColgate Total,4.49,0\nElmex,3.49,0\n",
   'test,result,flag\nGlucose,92,0\nBilirubin,0.2,0\n"Bilirubin, total",0.9,0\nAlbumin,4.4,0\n',
   "firm,year,sales\nTotal,2020,7\nShell,2020,5\n",
   "date,payee,amount\n2024-01-01,Shell,50\n2024-01-08,Total,50\n",
@@ -142,21 +147,23 @@ test("the subtotal of a group with one row is left out like the others", async (
 });
 
 test.each([
+  ["zeros", "West,0,0\nWest,0,0\nWest Total,0,0\nNorth,0,0\nNorth Total,0,0\n"],
   [
-    "averages",
-    "East,10,2\nEast,20,4\nEast Total,30,3\nWest,5,1\nWest,7,3\nWest Total,12,2\nNorth,9,6\nNorth Total,9,6\n",
+    "full stops",
+    "Acme Inc.,7,1\nAcme Inc. Total,7,1\n(blank),5,1\n(blank),7,3\n(blank) Total,12,4\n",
   ],
-  [
-    "zeros",
-    "East,10,2\nEast,20,4\nEast Total,30,6\nWest,0,0\nWest,0,0\nWest Total,0,0\nNorth,0,0\nNorth Total,0,0\n",
-  ],
-  [
-    "one part",
-    "East,10,2\nEast,20,4\nEast Total,30,3\nWest,0,1\nWest,7,3\nWest Total,7,2\nNorth,9,6\nNorth Total,9,6\n",
-  ],
+  ["shares", "West,5,11%\nWest,7,16%\nWest Total,12,27%\nNorth,9,6 %\nNorth Total,9,6 %\n"],
+  ["German labels", "West,5,1\nWest,7,3\nWest Ergebnis,12,4\nNord,9,6\nNord Ergebnis,9,6\n"],
 ])("the subtotals of a pivot table with %s are left out", async (_, rows) => {
-  const { count, notes } = await preview(`region,amount,price\n${rows}`);
+  const { count, notes } = await preview(
+    `region,a,b\nEast,10,2\nEast,20,4\nEast Total,30,6\n${rows}`,
+  );
   expect([count, notes]).toEqual([5, expect.stringContaining("Line 4 and 2 more are totals")]);
+});
+
+test("a row that is named like a total is stored if the file's total counts it", async () => {
+  const rows = "Colgate Total,4.49,0\nColgate,2.99,0\nColgate,3.19,0\nTotal,10.67,0\n";
+  expect((await preview(`product,price,returned\n${rows}`)).count).toBe(3);
 });
 
 test("a name with a full stop below a total is no footnote", async () => {

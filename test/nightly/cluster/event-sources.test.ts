@@ -74,7 +74,8 @@ async function relayTo(port: number) {
   const sockets = new Set<net.Socket>();
   const server = net.createServer((near) => {
     const far = net.connect(port, "127.0.0.1");
-    for (const socket of [near, far]) sockets.add(socket.on("error", () => undefined));
+    // nginx may not listen yet, and the reader must then see its connection fail.
+    for (const socket of [near, far]) sockets.add(socket.on("error", () => near.destroy()));
     near.pipe(far).pipe(near);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");

@@ -52,8 +52,17 @@ declare module "pg" {
   }
 }`;
 
-/** What the text of a page supplies to its blocks. */
-const GIVEN: Readonly<Record<string, string>> = { "reference/http.md": 'const token = "";\n' };
+/** Puts what the text of a page supplies around its blocks. Those of `streams.md` are lines of its examples' functions. */
+const GIVEN: Readonly<Record<string, (body: string) => string>> = {
+  "reference/http.md": (body) => `const token = "";\n${body}`,
+  "guides/streams.md": (body) => `
+    import { streamText } from "ai";
+    import { Ayder } from "ayder/client";
+    const [ayder, words] = [new Ayder(), () => new TransformStream()];
+    const [topic, model, prompt, key, account, AYDER_PUBLIC_URL] = "abcdef";
+    const [entry, cents, balance] = [await ayder.keys.get(key), 0, 0];
+    async function example() { ${body} }`,
+};
 
 /** Splits a page into programs. A block continues the one before it, unless it imports Ayder itself. */
 function programsOf(page: string): { body: string; isTyped: boolean }[] {
@@ -75,7 +84,7 @@ test("all JavaScript and TypeScript of the manual passes the strict type checker
   await buildTesting(join(modules, "ayder/dist/testing"));
   cpSync(join(ROOT, "package.json"), join(modules, "ayder/package.json"));
   symlinkSync(join(modules, "ayder/dist/client"), join(modules, "ayder-client"));
-  for (const name of ["@types", "openapi-fetch"])
+  for (const name of ["@types", "ai", "openapi-fetch"])
     symlinkSync(join(ROOT, "node_modules", name), join(modules, name));
   // generated-client.test.ts checks that block against the generated types.
   await Bun.write(join(app, "ayder.d.ts"), "export interface paths {}");
@@ -89,7 +98,7 @@ test("all JavaScript and TypeScript of the manual passes the strict type checker
       for (const language of isTyped ? ["ts"] : languages) {
         const form = body.includes("require(") ? "c" : "m";
         const file = `${page.replace("/", "-")}-${i}-${language}.${form}${language}`;
-        await Bun.write(join(app, file), (GIVEN[page] ?? "") + body);
+        await Bun.write(join(app, file), GIVEN[page]?.(body) ?? body);
         files.push(file);
       }
     }

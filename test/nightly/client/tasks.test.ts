@@ -142,7 +142,8 @@ test("5,000 tasks give exact sums across five kills of the leader and kills of w
       );
     // A waiting handle polls. One in 11 waits across the kills, which includes every kind of send.
     if (n % 11 !== 0) await drained.promise;
-    const end = await handle.result({ timeoutMs: 240_000 }).catch(({ code }) => code);
+    // Priorities are strict, so a low one of the first round can wait for nearly the whole test.
+    const end = await handle.result({ timeoutMs: 540_000 }).catch(({ code }) => code);
     return { n, id, isCancelled, fails, end };
   }
 

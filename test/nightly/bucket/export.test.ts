@@ -57,7 +57,10 @@ test("every record is exported once, over several files and runs", async () => {
 
   // As after a crash between a file and its mark.
   const last = readdirSync(`${to}/partition=0`).sort().at(-1) ?? "";
-  setPosition(to, last.slice(0, 16));
+  const [stamp] = await rowsOf(
+    `select "offset", epoch_ms(time) from '${to}/partition=0/${"0".repeat(16)}.parquet' order by 1 desc limit 1`,
+  );
+  setPosition(to, [last.slice(0, 16), ...stamp].join("-"));
   await fill(node.url, 140_000, 141_000);
   expect((await run()).code).toBe(0);
   expect(await totals(to)).toEqual(expected(141_000));

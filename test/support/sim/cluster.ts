@@ -34,6 +34,7 @@ export interface SimClusterOptions {
   /** Whether the disks take time (`SimMember.pace`). */
   readonly isPaced?: boolean;
   readonly latencyMsMax?: number;
+  readonly outlastsPartitions?: boolean;
   readonly freeBytesLimit?: number;
   /** Called at each start of a node, for its work with a bucket. */
   readonly bucketOf?: (member: SimMember) => NodeOptions["bucket"];
@@ -72,8 +73,8 @@ export class SimCluster {
   constructor(options: SimClusterOptions = {}, seed = 1) {
     this.options = options;
     const prng = new Prng(seed);
-    const { voters = 3, spares = 0, latencyMsMax = 2 } = options;
-    this.network = new SimNetwork(prng.fork("network"), { latencyMsMax });
+    const { voters = 3, spares = 0, latencyMsMax = 2, outlastsPartitions = false } = options;
+    this.network = new SimNetwork(prng.fork("network"), { latencyMsMax, outlastsPartitions });
     this.addresses = Array.from({ length: voters + spares }, (_, i) => ({
       nodeId: `n${i + 1}`,
       host: `n${i + 1}`,

@@ -22,6 +22,8 @@ export interface SimNetworkOptions {
   readonly breaksPerMillion?: number;
   /** How many in a million simulated connections stall for a while, per millisecond; default 0. */
   readonly clogsPerMillion?: number;
+  /** Whether connections only stall in a network partition, however long it lasts; default: they break after 1 to 4 s. */
+  readonly outlastsPartitions?: boolean;
   /** Speed of each connection; default one gigabit per second. */
   readonly bytesPerSecond?: number;
   /** Bytes that may wait for a connection, and so the size of the largest urgent message; default as in the real transport. */
@@ -95,6 +97,7 @@ export class SimNetwork {
       latencyMsMax: 20,
       breaksPerMillion: 0,
       clogsPerMillion: 0,
+      outlastsPartitions: false,
       ...LINK,
       ...options,
     };
@@ -142,7 +145,8 @@ export class SimNetwork {
   block(from: string, to: string): void {
     this.#blocked.add(`${from} ${to}`);
     for (const stream of this.#between(from, to)) {
-      if (stream.breakMs === NEVER) stream.breakMs = this.nowMs + this.#silenceMs();
+      if (stream.breakMs === NEVER && !this.#options.outlastsPartitions)
+        stream.breakMs = this.nowMs + this.#silenceMs();
       this.#touch(stream);
     }
   }

@@ -17,7 +17,8 @@ import { startHttpNode } from "../../../support/sim/http-node.ts";
 async function startScene() {
   const node = await startHttpNode();
   const { serving } = node;
-  const cluster = SimCluster.ready();
+  // Broken connections may take longer than an election to return. A node then rightly sends its readers away.
+  const cluster = SimCluster.ready({ outlastsPartitions: true });
   const leader = cluster.leader();
   const { broker } = leader;
   serving.liveBroker = broker;

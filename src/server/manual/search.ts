@@ -76,21 +76,32 @@ export function search(query: string): readonly Finding[] {
   return rank(completionsOf(query, vocabulary), phraseOf(query));
 }
 
-/** A field like `to` or `memory` is also a common word, so the ranking alone would bury the route that has it. */
+/**
+ * Makes sure that a route that has the field `name` is among the first findings, with the row that explains it. A field like `to`
+ * is also a common word, so the ranking alone would bury that route. SQLite's excerpt may be a row that only mentions the name.
+ */
 function withField(found: readonly Finding[], name: string): readonly Finding[] {
-  const first = found.slice(0, BEFORE_FIELD_MAX);
-  if (!/^[\w-]+$/.test(name) || first.some(({ link }) => link.startsWith(FIELDS))) return found;
-  const asCode = new RegExp(`[\`.]${name}\``);
+  if (!/^[\w-]+$/.test(name)) return found;
   const page = MANUAL.find(({ path }) => `/docs/${path}` === FIELDS);
-  const at = page?.markdown.split(/^## /m).findIndex((part) => asCode.test(part)) ?? -1;
-  if (at === -1) return found;
+  const routes = page?.markdown.split(/^## /m) ?? [];
+  const ownRow = new RegExp(`^\\| \`([\\w.]+\\.)?${name}\`.*`, "m");
+  const asCode = new RegExp(`[\`.]${name}\``);
+  const route =
+    routes.find((text) => ownRow.test(text)) ?? routes.find((text) => asCode.test(text));
+  if (route === undefined) return found;
 
   index ??= buildIndex();
   const { start } = index.prepare(START_OF_FIELDS).get() as { start: number };
-  const id = start + at;
-  const listed = index.prepare(FINDING).all({ any: `"${name}"`, id }) as unknown as Finding[];
-  const rest = found.slice(BEFORE_FIELD_MAX).filter(({ link }) => link !== listed[0]?.link);
-  return [...first, ...listed, ...rest].slice(0, FINDINGS_MAX);
+  const id = start + routes.indexOf(route);
+  const listed = index.prepare(FINDING).get({ any: `"${name}"`, id }) as unknown as Finding;
+  const excerpt = plain(ownRow.exec(route)?.[0] ?? listed.excerpt);
+  const firstListed = found
+    .slice(0, BEFORE_FIELD_MAX)
+    .findIndex(({ link }) => link.startsWith(FIELDS));
+  return found
+    .filter(({ link }) => link !== listed.link)
+    .toSpliced(firstListed === -1 ? BEFORE_FIELD_MAX : firstListed, 0, { ...listed, excerpt })
+    .slice(0, FINDINGS_MAX);
 }
 
 function rank(terms: readonly string[], phrase: string): readonly Finding[] {

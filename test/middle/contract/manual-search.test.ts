@@ -34,3 +34,18 @@ test.each(["min_count", "linger_ms"])("`ayder docs %s` names its routes", async 
   expect(out).toContain("ayder docs fields");
   expect(out).toContain(name);
 });
+
+test("a name that the list of fields explains is shown with its meaning", () => {
+  const { markdown } = MANUAL.find(({ path }) => path === "reference/fields")!;
+  const names = new Set(Array.from(markdown.matchAll(/^\| `(\w+)` \|/gm), ([, name]) => name!));
+  const isExplained = (name: string): boolean =>
+    search(name)
+      .slice(0, 5)
+      .some(({ excerpt }) => new RegExp(`^([\\w.]+\\.)?${name} \\w`).test(excerpt));
+
+  expect(names.size).toBeGreaterThan(90);
+  expect([...names].filter((name) => !isExplained(name))).toEqual([]);
+  expect(search("min_count").map(({ excerpt }) => excerpt)).toContainEqual(
+    expect.stringContaining("wait until there are so many records"),
+  );
+});

@@ -103,7 +103,7 @@ export const COMMANDS = {
     },
     examples: [
       "ayder bench http://localhost:1109 --seconds 1",
-      "ayder bench http://localhost:1109 --seconds 1 --rate 500 --connections 8 --json",
+      "ayder bench http://localhost:1109 --seconds 1 --rate 30 --json",
       "ayder bench http://localhost:1109 --mode batch --batch 1000 --seconds 1",
     ],
   },

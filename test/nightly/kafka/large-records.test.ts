@@ -91,7 +91,11 @@ test("a topic is restored from a backup with it, and with its own settings", asy
   const access = ["--token", tokenOf(leader.url)];
   expect(await runCommand(["backup", leader.url, file, ...access])).toMatchObject({ code: 0 });
   const restore = ["restore", file, leader.url, "--topic", "t", "--as", "back"];
-  expect(await runCommand([...restore, ...access])).toMatchObject({ code: 0 });
+  // The letter of the queue's dead job names `t`, so it cannot return to `back`.
+  expect(await runCommand([...restore, ...access])).toMatchObject({
+    code: 3,
+    err: expect.stringMatching(/^Left out 1 dead jobs of the queue q[^\n]*\n$/),
+  });
   expect(await firstOf(leader.url, "back")).toBe(HASH);
   expect((await ask(leader.url, "/broker/topics/back")).settings).toEqual(settings);
 });

@@ -1,6 +1,7 @@
 // Keys and headers count towards the limits of replies, a record has at most 10,000 headers, and long lists keep their answers.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { limits } from "../../../src/base/config/mod.ts";
 import { join } from "node:path";
 import { putRecord, recordSize } from "../../../src/base/model/record.ts";
 import { CREATE_TOPICS } from "../../../src/server/kafka/admin/topics.ts";
@@ -169,12 +170,14 @@ test("a commit of more positions than one step takes stores the last, and answer
 });
 
 test("the steps of a dry run count towards the limit of partitions together", async () => {
-  const wanted = range(3000, (i) => ({ name: `dry${i}`, partitions: 64, replicas: 1 }));
+  const fitting = Math.floor(limits.PARTITIONS_MAX / 64);
+  const wanted = range(fitting + 1000, (i) => ({ name: `dry${i}`, partitions: 64, replicas: 1 }));
   const { topics } = await kafka.ask(CREATE_TOPICS, { topics: wanted, isDryRun: true }, 4);
   expect(topics.map(({ name }) => name)).toEqual(wanted.map(({ name }) => name));
   const accepted = topics.filter(({ error }) => error === CODE.none).length;
-  expect(accepted).toBeGreaterThan(1500);
-  expect(accepted).toBeLessThan(2000);
+  // The other tests' topics count too.
+  expect(accepted).toBeGreaterThan(fitting - 500);
+  expect(accepted).toBeLessThanOrEqual(fitting);
 });
 
 test("DescribeProducers joins the mentions of a topic, however many there are", async () => {

@@ -273,7 +273,7 @@ watch=$!
 post "$kv/w" 1; post "$kv/w" 2; ask DELETE "$kv/w"; expect 'a key is deleted' 200 '.deleted == true'
 ask GET "$kv/w"; refused 'a deleted key is not found' 404 not_found
 until_grep 'event: *deleted' "$work/watch"
-same 'a watch sees each change, in order' 'put put deleted' "$(sed -n 's/^event: *//p' "$work/watch" | tr '\n' ' ' | sed 's/ $//')"
+same 'a watch sees each change, in order' 'put put deleted' "$(sed -n '/position/!s/^event: *//p' "$work/watch" | tr '\n' ' ' | sed 's/ $//')"
 kill $watch 2>/dev/null; wait $watch 2>/dev/null
 post "$kv/w" 3; expect 'a cas is never used twice' 200 '.cas == 4'
 

@@ -20,10 +20,11 @@ public class Generated {
     var records = new RecordsApi(client);
     var keys = new KeysApi(client);
 
-    new TopicsApi(client).createTopic(new CreateTopicRequest().name(name).partitions(1L), null, null, null, null);
+    new TopicsApi(client).createTopic(new CreateTopicRequest().name(name).partitions(1L), null, null, null, null, null);
     var stored = records.produce(name, Map.of("price", 5), null, null, "once", null, null, null, null, null, null,
-        null, null, null, null, null, null, null, null, null, null, null);
-    var page = records.consume(name, "g", 0L, null, null, null, null, null, null, null, null, null, null, null, null, null);
+        null, null, null, null, null, null, null, null, null, null, null, null, null, null, null);
+    var page = records.consume(name, "g", 0L, null, null,
+        null, null, null, null, null, null, null, null, null, null, null, null, null);
     var message = page.getMessages().get(0);
     var commit = new CommitRequest().topic(name).group("g").partition(0L).offset(stored.getOffset());
     new GroupsApi(client).commit(commit, null);

@@ -224,7 +224,8 @@ export class Keys {
   ): AsyncGenerator<Wire.KeyEntryPage> {
     let after: string | undefined;
     do {
-      const query = queryOf({ values: 1, limit: 1000, prefix: rest || undefined, after });
+      const prefix = rest || undefined;
+      const query = queryOf({ values: 1, position: 1, limit: 1000, prefix, after });
       const page: Wire.KeyEntryPage = await this.#cluster.json({ ...options, path: path + query });
       yield page;
       after = page.next_after ?? undefined;

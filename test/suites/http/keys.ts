@@ -290,9 +290,10 @@ export function keyTests(client: () => ContractClient): void {
         ],
         count: 1,
         next_after: null,
-        last_event_id: expect.stringMatching(/^\d+:[a-z]+$/),
         batch_id: expect.any(Number),
       });
+      const { json } = await client().call("GET", `/kv/${ns}?position=1`);
+      expect(json.last_event_id).toMatch(new RegExp(`^${json.batch_id}:[a-z]+$`));
       expect((await client().call("GET", `/kv/${freshName("none")}`)).json.keys).toEqual([]);
     });
 

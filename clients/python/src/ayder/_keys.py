@@ -185,7 +185,8 @@ async def _changes(
     if start == "existing":
         batch_id = None
         # Unlike a node's stream, a listing resumes in its middle.
-        async for page in pages(cluster, path, values=1, limit=1000, prefix=rest or None):
+        listing = pages(cluster, path, values=1, position=1, limit=1000, prefix=rest or None)
+        async for page in listing:
             if batch_id is None:
                 batch_id, known = page["batch_id"], page.get("last_event_id")
             listed = [Entry(namespace, wire) for wire in page["keys"]]

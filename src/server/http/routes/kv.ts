@@ -310,7 +310,10 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
     const batchId = services.broker.appliedBatchId;
     const position = {
       batch_id: batchId,
-      last_event_id: `${batchId}${watchOriginOf(services.broker, namespace)}`,
+      // Only on request, because generated clients in Java and Go refuse a reply with a field that they do not know.
+      ...(query.value.position === true && {
+        last_event_id: `${batchId}${watchOriginOf(services.broker, namespace)}`,
+      }),
     };
     const read = await pageOfKeys(services, namespace, query.value);
     return read.ok

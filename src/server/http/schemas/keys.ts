@@ -144,6 +144,7 @@ export const ListKeysQuery = v.object({
     { schema: { type: "array", items: { type: "string" } } },
   ),
   encoding,
+  position: flag("`1` adds `last_event_id`, with which a watch continues this listing."),
   watch: flag("`1` streams changes as Server-Sent Events instead."),
   access_token: tokenInUrl(),
   last_event_id: lastEventId(),

@@ -209,7 +209,7 @@ export const ListKeysReply = v.strictObject({
   last_event_id: v.pipe(
     v.optional(v.string()),
     v.description(
-      "Not with `key`. The same position with its log, for the `last_event_id` of a watch. After a restore, the watch refuses it.",
+      "With `position`, and not with `key`. The same position with its log, for the `last_event_id` of a watch. After a restore, the watch refuses it.",
     ),
   ),
   next_after: v.pipe(

@@ -1,8 +1,8 @@
 // Keys and headers count towards the limits of replies, a record has at most 10,000 headers, and long lists keep their answers.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { limits } from "../../../src/base/config/mod.ts";
 import { join } from "node:path";
+import { limits } from "../../../src/base/config/mod.ts";
 import { putRecord, recordSize } from "../../../src/base/model/record.ts";
 import { CREATE_TOPICS } from "../../../src/server/kafka/admin/topics.ts";
 import { DESCRIBE_PRODUCERS } from "../../../src/server/kafka/admin/transactions.ts";

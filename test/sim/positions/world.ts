@@ -19,7 +19,7 @@ export const POSITION_PLANTED = {
   /** Ids name neither their log nor their topic. */
   bare_ids: {
     violation: /goes on in another|lacks (records|changes)|skips/,
-    hint: 3,
+    hint: 4,
     plant: () => replace<object>(FEATURE, { positionOrigins: Infinity }),
   },
   /** A restore keeps the id of its log. */

@@ -107,8 +107,8 @@ describe("simulations of several nodes", () => {
   test("pass with all features on, and each has an effect", () => {
     const features = overridesOf(CLUSTER_FEATURES, ["--all"]);
     const unused = new Set(namesOf(CLUSTER_FEATURES));
-    // Few such seeds steer a queue, so the search begins with one that did.
-    for (const seed of [21, 18, ...Array(SEARCHED_SEEDS).keys()]) {
+    // Few such seeds steer a queue or use `dying`, so the search begins with two that did.
+    for (const seed of [21, 11, ...Array(SEARCHED_SEEDS).keys()]) {
       if (unused.size === 0) break;
       const world = new ClusterWorld(seed, { features });
       live(world);

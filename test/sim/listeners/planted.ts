@@ -29,7 +29,7 @@ export const LISTENER_PLANTED = {
   /** A redrive misses that its topic is deleted, and reads no letters again and again. */
   endless_redrive: {
     violation: /redrive.* gets (nothing but a timeout|no answer)|A loop spins/,
-    hint: 129,
+    hint: 176,
     features: QUEUES,
     plant: plantEndlessRedrive,
   },
@@ -50,7 +50,7 @@ export const LISTENER_PLANTED = {
   /** A transactional id belongs to the team that takes it first. */
   teams_share_ids: {
     violation: /Team A cannot get its transactional id|Team B has changed team A's transaction/,
-    hint: 13,
+    hint: 14,
     features: { teams: true, txn: true },
     plant: () => [replace(KafkaTransactions.prototype, { keyOf: (name) => name })],
   },
@@ -182,7 +182,8 @@ function plantPlaceWithoutOffsets(): (() => void)[] {
   const real = Object.getOwnPropertyDescriptor(TailSource.prototype, "place");
   Object.defineProperty(TailSource.prototype, "place", {
     get() {
-      return real.get.call(this)?.split(" ").toSpliced(5, 1).join(" ");
+      // A place ends with its offsets, and the topic's id and name.
+      return real.get.call(this)?.split(" ").toSpliced(-3, 1).join(" ");
     },
   });
   return [() => void Object.defineProperty(TailSource.prototype, "place", real)];

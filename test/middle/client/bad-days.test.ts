@@ -411,7 +411,7 @@ for (const op of ["tail", "watch"] as const)
     const doors = (): number[] => proxy.requests.filter(isStream).map(({ door }) => door);
 
     const stream = client.start({ op, name, count: 1, from: "earliest" });
-    await waitUntil("the stream is opened again", () => doors().length > 1, 10_000);
+    await waitUntil("the stream is opened again", () => doors().length > 1);
 
     expect(doors().slice(0, 2)).toEqual([0, 1]);
     await direct.transact((txn) => txn.produce(name, 1).put(`${name}/key`, 1));

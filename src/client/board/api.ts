@@ -14,15 +14,15 @@ import {
 import type { Shared } from "../tasks/set-state.ts";
 import { type Counted, searchCauses } from "./causes.ts";
 import {
+  countOf,
   discardDead,
-  type Retried,
   type RetryOptions,
   retryCauses,
   retryTask,
   WHY_SKIPPED,
 } from "./dead.ts";
 import { readTask, type TaskDetail } from "./detail.ts";
-import { type ListedTask, refIn, refText } from "./listed.ts";
+import { type Letter, type ListedTask, refIn, refText } from "./listed.ts";
 import { searchTasks, stepsOf, TABS, type Tab, type TaskFilter } from "./search.ts";
 
 /** A task's address, like `normal:17`, its handle, or the string of that. */
@@ -233,34 +233,32 @@ async function deadOf({ ayder, set }: Shared, choice: TaskChoice): Promise<Count
   return counted;
 }
 
+/** The dead tasks that a handle, an address or a choice means now. */
+const chosenBy = async (
+  shared: Shared,
+  which: TaskAddress | TaskChoice,
+): Promise<Letter | Counted | undefined> =>
+  isChoice(which) ? deadOf(shared, which) : (await detailOf(shared, which))?.letter;
+
 /** For `tasks.retry`. */
 export async function retry(
   shared: Shared,
   which: TaskAddress | TaskRetryOptions,
 ): Promise<TasksRetried> {
-  const { redriven = 0, superseded = 0, skipped = 0 } = (await retryChosen(shared, which)) ?? {};
-  if (skipped > 0)
-    shared.ayder.cluster.warn(`Dead tasks of ${shared.set} were left out, ${WHY_SKIPPED}`);
-  return { retried: redriven, superseded };
-}
-
-async function retryChosen(
-  shared: Shared,
-  which: TaskAddress | TaskRetryOptions,
-): Promise<Retried | undefined> {
   const { ayder, set } = shared;
-  if (!isChoice(which)) {
-    const letter = (await detailOf(shared, which))?.letter;
-    return letter && retryTask(ayder, set, letter);
-  }
-  const { includeSuperseded, ...choice } = which as TaskRetryOptions;
-  return retryCauses(ayder, set, await deadOf(shared, choice), { includeSuperseded });
+  const { includeSuperseded, ...choice } = (isChoice(which) ? which : {}) as TaskRetryOptions;
+  const tasks = await chosenBy(shared, isChoice(which) ? choice : which);
+  if (tasks === undefined) return { retried: 0, superseded: 0 };
+  const { redriven, superseded, skipped, exact } = await ("letters" in tasks
+    ? retryCauses(ayder, set, tasks, { includeSuperseded })
+    : retryTask(ayder, set, tasks));
+  if (skipped > 0) ayder.cluster.warn(`Dead tasks of ${set} were left out, ${WHY_SKIPPED}`);
+  const retried = exact ? redriven : Math.max(redriven, countOf(tasks) - superseded - skipped);
+  return { retried, superseded };
 }
 
 /** For `tasks.discardDead`. */
 export async function discard(shared: Shared, which: TaskAddress | TaskChoice): Promise<number> {
-  const tasks = isChoice(which)
-    ? await deadOf(shared, which)
-    : (await detailOf(shared, which))?.letter;
+  const tasks = await chosenBy(shared, which);
   return tasks === undefined ? 0 : discardDead(shared.ayder, shared.set, tasks);
 }

@@ -50,12 +50,29 @@ const noRetries = (): Retried => ({
   exact: true,
 });
 
-const callOf = (verb: "redrive" | "discard-dead", set: string, which: object) => ({
-  path: `/broker/${verb}`,
-  body: { from: `${set}.dead`, group: GROUP, limit: STEP, ...which },
-  headers: { "ayder-forward": "1" },
-  isRepeatable: true,
-});
+/** Takes some letters. `onRepeat` is called if the reply may lack those that an earlier attempt has taken. */
+function take<Reply>(
+  { cluster }: Client,
+  verb: "redrive" | "discard-dead",
+  set: string,
+  which: object,
+  onRepeat: () => void,
+): Promise<Reply> {
+  const call = {
+    path: `/broker/${verb}`,
+    body: { from: `${set}.dead`, group: GROUP, limit: STEP, ...which },
+    headers: { "ayder-forward": "1" },
+    isRepeatable: true,
+  };
+  // Even a refusal can follow some of the work, if the leader has changed in its middle.
+  return cluster.json<Reply>({ ...call, attemptsMax: 1 }).catch(() => {
+    onRepeat();
+    return cluster.json<Reply>(call);
+  });
+}
+
+/** How many tasks are chosen. After a lost reply, those of them that an action has not left out are the ones that it took. */
+export const countOf = (tasks: Letter | Counted): number => ("letters" in tasks ? tasks.count : 1);
 
 function* rangesOf({ letters }: Counted): Generator<Range> {
   for (const [partition, [oldest, newest]] of letters)
@@ -79,17 +96,9 @@ function chosenIn(set: string, counted: Counted, { partition, first, last }: Ran
 }
 
 /** Adds one redrive to `sum`. */
-async function redrive(
-  { cluster }: Client,
-  set: string,
-  which: object,
-  sum: Retried,
-): Promise<Retried> {
-  const call = callOf("redrive", set, which);
-  // Even a refusal can follow some of the work, if the leader has changed in its middle.
-  const reply = await cluster.json<Wire.Redriven>({ ...call, attemptsMax: 1 }).catch(() => {
+async function redrive(ayder: Client, set: string, which: object, sum: Retried): Promise<Retried> {
+  const reply = await take<Wire.Redriven>(ayder, "redrive", set, which, () => {
     sum.exact = false;
-    return cluster.json<Wire.Redriven>(call);
   });
   for (const name of ["redriven", "copied", "skipped"] as const) sum[name] += reply[name];
   return sum;
@@ -144,7 +153,7 @@ export async function retryCauses(
 
 /** Discards one dead task, or those that a search has counted. Resolves to their number. */
 export async function discardDead(
-  { cluster }: Client,
+  ayder: Client,
   set: string,
   tasks: Letter | Counted,
   onCount?: OnCount,
@@ -153,11 +162,14 @@ export async function discardDead(
     "letters" in tasks
       ? Array.from(rangesOf(tasks), (range) => chosenIn(set, tasks, range))
       : [tasks];
-  let count = 0;
+  let [discarded, skipped, isExact] = [0, 0, true];
   for (const which of requests) {
-    const reply = await cluster.json<Wire.DeadDiscarded>(callOf("discard-dead", set, which));
-    count += reply.discarded;
-    onCount?.(count);
+    const reply = await take<Wire.DeadDiscarded>(ayder, "discard-dead", set, which, () => {
+      isExact = false;
+    });
+    discarded += reply.discarded;
+    skipped += reply.skipped;
+    onCount?.(discarded);
   }
-  return count;
+  return isExact ? discarded : Math.max(discarded, countOf(tasks) - skipped);
 }

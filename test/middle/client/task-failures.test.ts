@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { $ } from "bun";
 import { Ayder } from "../../../src/client/mod.ts";
 import { PYTHON } from "../../support/clients/drivers.ts";
+import { FaultyProxy } from "../../support/clients/faulty-proxy.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { python } from "../../support/packages.ts";
@@ -296,6 +297,25 @@ for (const [title, open, isThere] of [
       expect(await call("discardDead", { name: "b" })).toBe(400);
       expect(await call("retryDead")).toBe(798);
       expect(await tasks.counts()).toMatchObject({ dead: 0, waiting: 798 });
+    });
+
+    test("a retry and a discard count the tasks of a lost reply", async () => {
+      using proxy = await FaultyProxy.start([node.url]);
+      const { call, tasks } = scene(proxy.urls[0]);
+      const send = (name, n) => tasks.send(name, { n }, { id: n });
+      for (const name of ["a", "b"]) tasks.define(name, (_, job) => job.reject("No"));
+      await Promise.all(Array.from({ length: 1200 }, (_, n) => send(n % 3 ? "a" : "b", n)));
+      await tasks.work({ untilEmpty: true, concurrency: 50, onError: quiet }).done;
+      await send("a", 4);
+      proxy.failOnce({ kind: "cut", upTo: /^/ }, ({ path }) => /redrive|discard-dead/.test(path));
+
+      expect(await call("retry", "normal:1")).toEqual({ retried: 1, superseded: 0 });
+      expect(await call("discardDead", "normal:2")).toBe(1);
+      expect(await call("retry", { name: "a" })).toEqual({ retried: 797, superseded: 1 });
+      expect(await call("discardDead", { name: "b" })).toBe(400);
+
+      expect(await tasks.counts()).toMatchObject({ dead: 1, waiting: 799 });
+      expect(proxy.faults).toBeGreaterThanOrEqual(6);
     });
   });
 

@@ -58,6 +58,8 @@ class Call:
     unsent_until: float = math.inf
     """An earlier deadline, which holds while no attempt can have been stored."""
     may_be_stored: bool = False
+    has_failed: bool = False
+    """Whether an attempt has failed, so that a reply is that of a later one."""
     reply_headers: Mapping[bytes, bytes] = field(default_factory=dict)
     """Set by `send`."""
     on_given_up: Callable[[asyncio.Future[Response]], None] | None = None
@@ -220,7 +222,7 @@ class Cluster:
             try:
                 return node, await self._attempt(node, call, end, is_stream)
             except AyderError as caught:
-                error = caught
+                error, call.has_failed = caught, True
             # No later refusal ends the doubt: the earlier request can still arrive.
             call.may_be_stored |= error.is_outcome_unknown and call.method != "GET"
             is_refused = error.code == "unauthorized" and callable(self._token)

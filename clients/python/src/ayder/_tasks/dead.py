@@ -7,7 +7,8 @@ from itertools import groupby
 from typing import NamedTuple
 
 from .. import _topics
-from .._records import Wire, given
+from .._cluster import Call
+from .._records import Wire, dumps, given
 from . import board
 from .board import TaskChoice
 from .definition import GROUP, Place
@@ -105,22 +106,26 @@ def _chosen(space: Space, choice: TaskChoice, letters: list[Letter], is_first: b
     )
 
 
-async def _post(space: Space, verb: str, which: Wire) -> int:
+async def _post(space: Space, verb: str, which: Wire, chosen: int) -> int:
+    """Takes the `chosen` letters that `which` names, and returns how many of them it could."""
     body = {"from": f"{space.name}.dead", "group": GROUP, "limit": STEP, **which}
-    reply = await space.cluster.request("POST", f"/broker/{verb}", body, repeatable=True)
-    if reply.get("skipped"):
+    call = Call("POST", f"/broker/{verb}", dumps(body), is_repeatable=True)
+    reply = await space.cluster.send(call)
+    if skipped := int(reply["skipped"]):
         space.cluster.warn(
             f"Dead tasks of {space.name} were left out, because this user's rights exclude their "
             f"topic or the group {GROUP}, or because they are damaged or cancelled"
         )
-    return int(reply["redriven" if verb == "redrive" else "discarded"])
+    taken = int(reply["redriven" if verb == "redrive" else "discarded"])
+    # The reply lacks what a failed attempt took. Even a refusal can follow some of the work.
+    return max(taken, chosen - skipped) if call.has_failed else taken
 
 
 async def _take_one(space: Space, verb: str, address: object, choice: TaskChoice) -> int:
     if choice:
         raise TypeError(f"An address excludes {min(choice)}")
     job = await board.find(space, address)
-    return await _post(space, verb, job["letter"]) if job and "letter" in job else 0
+    return await _post(space, verb, job["letter"], 1) if job and "letter" in job else 0
 
 
 async def retry(
@@ -143,9 +148,8 @@ async def retry(
             if is_superseded:
                 superseded += len(letters)
             else:
-                retried += await _post(
-                    space, "redrive", _chosen(space, choice, letters, left is steps[0])
-                )
+                which = _chosen(space, choice, letters, left is steps[0])
+                retried += await _post(space, "redrive", which, len(letters))
             left = left[len(letters) :]
     return TasksRetried(retried, superseded)
 
@@ -165,5 +169,7 @@ async def discard(space: Space, address: object, choice: TaskChoice) -> int:
         return await _take_one(space, "discard-dead", address, choice)
     count = 0
     for at, step in enumerate(await _steps_of(space, choice)):
-        count += await _post(space, "discard-dead", _chosen(space, choice, step, at == 0))
+        count += await _post(
+            space, "discard-dead", _chosen(space, choice, step, at == 0), len(step)
+        )
     return count

@@ -55,5 +55,7 @@ export async function visit(
     console.error({ errors, messages, text });
     throw error;
   }
+  // A page that polls can be inside a test's route when its context closes.
+  await page.unrouteAll({ behavior: "ignoreErrors" });
   expect(allowsFailedRequests ? errors : [...errors, ...messages]).toEqual([]);
 }

@@ -29,7 +29,8 @@ beforeAll(async () => {
   expect(lone.status).toBe(504);
   for (const one of cluster.nodes) await one.kill("SIGKILL");
   node.start();
-  await cluster.until("it listens", () => node.ask("/health").then(Boolean, () => false));
+  // A node that starts its HTTP threads at once listens before it has opened its log.
+  await node.line("started");
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 

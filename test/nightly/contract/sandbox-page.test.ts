@@ -13,6 +13,8 @@ import {
 import { startSandbox } from "../../support/process/sandbox.ts";
 
 setDefaultTimeout(300_000);
+/** A crash test lasts for a number of writes, and so takes longer than a step of a page on a busy machine. */
+const WHOLE_RUN = { timeout: 240_000 };
 const WIDE = { width: 1100, height: 900 };
 const NARROW = { width: 400, height: 800 };
 
@@ -41,7 +43,7 @@ describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => 
     await open({ colorScheme: "light" }, async (page) => {
       await page.getByRole("button", { name: "Run crash test" }).click();
 
-      await page.getByText("Nothing was lost").waitFor();
+      await page.getByText("Nothing was lost").waitFor(WHOLE_RUN);
       await page.getByText("round 2: SIGKILL to node1").waitFor();
       await page.getByText("Report as JSON").click();
       const json = await page.getByLabel("Report as JSON").textContent();
@@ -72,7 +74,7 @@ describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => 
       const outline = "getComputedStyle(document.activeElement).outlineStyle";
       expect(await page.evaluate(outline)).toBe("solid");
       await keyboard.press("Enter");
-      await page.getByText("Nothing was lost").waitFor();
+      await page.getByText("Nothing was lost").waitFor(WHOLE_RUN);
       expect(await focused()).toBe("Run crash test");
       expect(await page.getByText(/SIGKILL to node[123]/).count()).toBe(2);
 
@@ -97,7 +99,7 @@ describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => 
   test("the page fits a window of 400 pixels", async () => {
     await open({ colorScheme: "light", viewport: NARROW }, async (page) => {
       await page.getByRole("button", { name: "Run crash test" }).click();
-      await page.getByText("Nothing was lost").waitFor();
+      await page.getByText("Nothing was lost").waitFor(WHOLE_RUN);
 
       expect(await isNoWider(page)).toBe(true);
       await page.screenshot({ path: artefact("sandbox-narrow.png"), fullPage: true });

@@ -23,6 +23,8 @@ const READY_MS_MAX = 2000;
 
 /** The peers of a node may only be restarting, so a command that would save a stale copy first waits for an election. */
 const ELECTION_MS_MAX = 8000;
+/** What a member says while it starts, in this order. The first lasts until it has opened its log. */
+const STARTING = new Set<string | undefined>(["waiting_for_peers", "no_leader", "replaying"]);
 const ASK_AGAIN_MS = 250;
 
 /** The nodes of a command, the best one first. */
@@ -51,7 +53,7 @@ export async function preferReady(access: Access): Promise<Choice> {
   let isUnready = false;
   for (const { url, reply } of asked) {
     const said = await reply;
-    mayGetReady ||= said?.reason === "no_leader" || said?.reason === "replaying";
+    mayGetReady ||= STARTING.has(said?.reason);
     isUnready ||= said?.ready === false;
     if (said?.stale === true) leaderless ??= url;
     if (said?.ready !== true) continue;

@@ -29,8 +29,7 @@ beforeAll(async () => {
   expect(lone.status).toBe(504);
   for (const one of cluster.nodes) await one.kill("SIGKILL");
   node.start();
-  // A node that starts its HTTP threads at once listens before it has opened its log.
-  await node.line("started");
+  await cluster.until("it listens", () => node.ask("/health").then(Boolean, () => false));
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { awaitReady } from "../../../../src/tools/cli/connection.ts";
 
 test.each([
-  [["no_leader", "replaying", "replaying"], 4],
+  [["waiting_for_peers", "no_leader", "replaying", "replaying"], 5],
   [["removed"], 1],
 ])("a node that answers %j and is then ready gets %d questions", async (reasons, questions) => {
   let asked = 0;

@@ -217,7 +217,7 @@ export class Queues {
     return sum;
   }
 
-  /** Gives dead jobs back to their queue, also from its dead-letter topic. `more` says that `limit` was reached. */
+  /** Gives dead jobs back to their queue, also from its dead-letter topic. `more` says that `limit` was reached. After a lost reply, `redriven` lacks the jobs of that reply. */
   async redrive(
     topic: string,
     group: string,

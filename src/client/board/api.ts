@@ -13,14 +13,7 @@ import {
 } from "../tasks/record.ts";
 import type { Shared } from "../tasks/set-state.ts";
 import { type Counted, searchCauses } from "./causes.ts";
-import {
-  countOf,
-  discardDead,
-  type RetryOptions,
-  retryCauses,
-  retryTask,
-  WHY_SKIPPED,
-} from "./dead.ts";
+import { discardDead, type RetryOptions, retryCauses, retryTask, WHY_SKIPPED } from "./dead.ts";
 import { readTask, type TaskDetail } from "./detail.ts";
 import { type Letter, type ListedTask, refIn, refText } from "./listed.ts";
 import { searchTasks, stepsOf, TABS, type Tab, type TaskFilter } from "./search.ts";
@@ -240,6 +233,9 @@ const chosenBy = async (
 ): Promise<Letter | Counted | undefined> =>
   isChoice(which) ? deadOf(shared, which) : (await detailOf(shared, which))?.letter;
 
+/** How many tasks were chosen a moment ago. After a lost reply, an action has taken those that it has not left out. */
+const countOf = (tasks: Letter | Counted): number => ("letters" in tasks ? tasks.count : 1);
+
 /** For `tasks.retry`. */
 export async function retry(
   shared: Shared,
@@ -260,5 +256,7 @@ export async function retry(
 /** For `tasks.discardDead`. */
 export async function discard(shared: Shared, which: TaskAddress | TaskChoice): Promise<number> {
   const tasks = await chosenBy(shared, which);
-  return tasks === undefined ? 0 : discardDead(shared.ayder, shared.set, tasks);
+  if (tasks === undefined) return 0;
+  const { discarded, skipped, exact } = await discardDead(shared.ayder, shared.set, tasks);
+  return exact ? discarded : Math.max(discarded, countOf(tasks) - skipped);
 }

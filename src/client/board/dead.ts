@@ -24,8 +24,13 @@ export interface Retried {
   skipped: number;
   /** Tasks that stay dead, because their id has a later send, or may have had one. */
   superseded: number;
-  /** False after a lost reply, whose tasks are back too but not counted. */
+  /** False after a lost reply, whose tasks were taken too but are not counted. */
   exact: boolean;
+}
+
+/** What discards have done. */
+export interface Discarded extends Pick<Retried, "skipped" | "exact"> {
+  discarded: number;
 }
 
 /** How many tasks are run again. */
@@ -71,9 +76,6 @@ function take<Reply>(
   });
 }
 
-/** How many tasks are chosen. After a lost reply, those of them that an action has not left out are the ones that it took. */
-export const countOf = (tasks: Letter | Counted): number => ("letters" in tasks ? tasks.count : 1);
-
 function* rangesOf({ letters }: Counted): Generator<Range> {
   for (const [partition, [oldest, newest]] of letters)
     for (let first = oldest; first <= newest; first += STEP)
@@ -104,12 +106,18 @@ async function redrive(ayder: Client, set: string, which: object, sum: Retried):
   return sum;
 }
 
+const tasksText = (count: number, exact: boolean): string =>
+  `${exact ? "" : "A request was repeated, so at least "}${count.toLocaleString("en-US")} ${count === 1 ? "task is" : "tasks are"}`;
+
+/** What a person is told of discards. */
+export const discardedText = ({ discarded, exact }: Discarded): string =>
+  `${tasksText(discarded, exact)} discarded`;
+
 /** What a person is told of retries. */
 export function retriedText({ redriven, copied, skipped, superseded, exact }: Retried): string {
   if (exact && redriven + skipped + superseded === 0) return "Nothing was left to run again";
-  const tasks = `${redriven.toLocaleString("en-US")} ${redriven === 1 ? "task is" : "tasks are"}`;
   return [
-    `${exact ? "" : "A request was repeated, so at least "}${tasks} back in the queue`,
+    `${tasksText(redriven, exact)} back in the queue`,
     ...(copied > 0 ? [`${copied} under a new address`] : []),
     ...(skipped > 0 ? [`${skipped} skipped, ${WHY_SKIPPED}`] : []),
     ...(superseded > 0
@@ -151,25 +159,25 @@ export async function retryCauses(
   return sum;
 }
 
-/** Discards one dead task, or those that a search has counted. Resolves to their number. */
+/** Discards one dead task, or those that a search has counted. */
 export async function discardDead(
   ayder: Client,
   set: string,
   tasks: Letter | Counted,
   onCount?: OnCount,
-): Promise<number> {
+): Promise<Discarded> {
   const requests =
     "letters" in tasks
       ? Array.from(rangesOf(tasks), (range) => chosenIn(set, tasks, range))
       : [tasks];
-  let [discarded, skipped, isExact] = [0, 0, true];
+  const sum: Discarded = { discarded: 0, skipped: 0, exact: true };
   for (const which of requests) {
     const reply = await take<Wire.DeadDiscarded>(ayder, "discard-dead", set, which, () => {
-      isExact = false;
+      sum.exact = false;
     });
-    discarded += reply.discarded;
-    skipped += reply.skipped;
-    onCount?.(discarded);
+    sum.discarded += reply.discarded;
+    sum.skipped += reply.skipped;
+    onCount?.(sum.discarded);
   }
-  return isExact ? discarded : Math.max(discarded, countOf(tasks) - skipped);
+  return sum;
 }

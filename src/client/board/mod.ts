@@ -3,7 +3,14 @@
 export { GROUP, PRIORITIES, type Priority } from "../tasks/record.ts";
 export { cancelTask } from "./cancel.ts";
 export { type Cause, type Causes, searchCauses } from "./causes.ts";
-export { discardDead, type Retried, retriedText, retryCauses, retryTask } from "./dead.ts";
+export {
+  discardDead,
+  discardedText,
+  type Retried,
+  retriedText,
+  retryCauses,
+  retryTask,
+} from "./dead.ts";
 export { readTask, type TaskDetail } from "./detail.ts";
 export { planEmptying } from "./empty.ts";
 export { type ListedTask, refIn, refText, type TaskRef } from "./listed.ts";

@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import * as board from "../../../src/client/board/mod.ts";
+import { FaultyProxy } from "../../support/clients/faulty-proxy.ts";
 import { fillTasks, patientClient } from "../../support/console-data.ts";
 import { Prng } from "../../support/prng.ts";
 import { startCluster } from "../../support/process/cluster.ts";
@@ -53,6 +54,25 @@ test("the commands find a cause, run it again, cancel, pause and empty", async (
     { cron: "0 9 * * 1" },
   ]);
   await worker.stop({ timeoutMs: 100 }).catch(() => undefined);
+});
+
+test("a repeated discard does not count tasks that were retried since the search", async () => {
+  const tasks = it.ayder.tasks("stale");
+  tasks.define("a", (_, job) => job.reject("No"));
+  for (let n = 0; n < 5; n++) await tasks.send("a");
+  await tasks.work(ONCE).done;
+  const { all } = (await Array.fromAsync(board.searchCauses(it.ayder, "stale", {}))).at(-1);
+  for (const address of ["normal:0", "normal:1"]) await tasks.retry(address);
+  using proxy = await FaultyProxy.start([it.url]);
+  proxy.failOnce({ kind: "cut", upTo: /^/ }, ({ path }) => path.includes("discard-dead"));
+
+  const done = await board.discardDead(patientClient(proxy.urls), "stale", all);
+
+  expect(all.count).toBe(5);
+  expect(board.discardedText(done)).toBe(
+    "A request was repeated, so at least 0 tasks are discarded",
+  );
+  expect(await tasks.counts()).toMatchObject({ dead: 0, waiting: 2 });
 });
 
 test("send waits for the result, and a terminal gets no escape of a task", async () => {

@@ -147,7 +147,10 @@ async def redrive(
     offset: int | None = None,
     limit: int = 1000,
 ) -> Moved:
-    """Gives a queue's dead jobs back to it: all, those of a key, or one."""
+    """Gives a queue's dead jobs back to it: all, those of a key, or one.
+
+    After a lost reply, `redriven` lacks the jobs of that reply.
+    """
     body = only(key) | given(partition=partition, offset=offset, limit=limit)
     path = f"{group_path(topic, group)}/redrive"
     reply = await cluster.request("POST", path, body, repeatable=True)

@@ -6,6 +6,7 @@ import {
   type Causes,
   cancelTask,
   discardDead,
+  discardedText,
   GROUP,
   type ListedTask,
   PRIORITIES,
@@ -145,8 +146,7 @@ export function Discard({ set, tasks, priority, label }: DiscardProps): VNode {
       "count" in tasks
         ? `This discards ${deadText(tasks)} for good. Tasks that have died since this count stay.`
         : "This discards 1 dead task for good.",
-    run: async () =>
-      `${counted(await discardDead(ayder, set, tasks, onCount), "task is", "tasks are")} discarded`,
+    run: async () => discardedText(await discardDead(ayder, set, tasks, onCount)),
   });
   const parts = [...(priority ? [priority] : PRIORITIES), "dead"];
   return (

@@ -103,5 +103,6 @@ describe.if(hasTools("chromium"))("Swagger UI, in Chromium", () => {
       const background = "getComputedStyle(document.documentElement).backgroundColor";
       expect(await page.evaluate<string>(background)).toMatch(/^rgb\(\d\d?, \d\d?, \d\d?\)$/);
     });
-  }, 300_000);
+    // Chromium draws for about a minute alone, and beside other test files for over five.
+  }, 900_000);
 });

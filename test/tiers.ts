@@ -21,7 +21,7 @@ export const JOBS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Each of their files needs both processors, and has deadlines that we cannot stretch. */
-export const SERIAL_JOBS = ["outside", "long"];
+export const SERIAL_JOBS = ["outside", "long", "benchmarks"];
 
 /** The only quick files that start nodes: they prove the main job on the binary. The last serves old data in its own process. */
 const ON_THE_BINARY = [
